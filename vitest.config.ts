@@ -1,18 +1,37 @@
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
-import { defineConfig } from 'vitest/config';
+import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
 import { LongestFirst } from './test/longest-first.ts';
+import type { ServerName } from './test/servers.ts';
+import { filesFor } from './test/suites.ts';
 
 // What V8 made of a file is kept for the workers of later files, and for the programs that tests run from the source.
 process.env['NODE_COMPILE_CACHE'] ??= join(import.meta.dirname, '.setup/compile-cache');
 
-/**
- * Two projects: `unit` needs no server and no other program and runs in seconds;
- * `real` starts real servers and programs (test/support).
- */
+/** A project that starts real servers and programs (test/support). */
+function realProject(name: string, server: ServerName, include: string[]): TestProjectInlineConfiguration {
+  return {
+    test: {
+      name,
+      include,
+      env: { QUORATE_TEST_SERVER: server },
+      setupFiles: 'test/support/each-file.ts',
+      testTimeout: 240_000,
+      hookTimeout: 240_000,
+      pool: 'forks',
+      isolate: false,
+      // Three quarters of their time they wait, for elections and leases: two cores are enough for eight.
+      maxWorkers: 8,
+      // After the unit tests, so that nothing fast waits behind a server, or disturbs one.
+      sequence: { groupOrder: 1 },
+    },
+  };
+}
+
 export default defineConfig({
   test: {
     sequence: { sequencer: LongestFirst },
+    globalSetup: 'test/support/seeds.ts',
     projects: [
       {
         test: {
@@ -27,20 +46,9 @@ export default defineConfig({
           testTimeout: 30_000,
         },
       },
-      {
-        test: {
-          name: 'real',
-          include: ['test/**/*.real.test.ts'],
-          globalSetup: 'test/support/seeds.ts',
-          setupFiles: 'test/support/each-file.ts',
-          testTimeout: 240_000,
-          hookTimeout: 240_000,
-          pool: 'forks',
-          isolate: false,
-          // Three quarters of their time they wait, for elections and leases: two cores are enough for eight.
-          maxWorkers: 8,
-        },
-      },
+      realProject('openbao', 'openbao', filesFor('openbao')),
+      realProject('vault', 'vault', filesFor('vault')),
+      realProject('vault-1.21', 'vault-1.21', filesFor('vault-1.21')),
     ],
   },
 });

@@ -2,7 +2,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { renderYaml } from '../../src/core/documents/document.ts';
 import { endAll } from '../support/at-end.ts';
-import { baoBinary } from '../support/bao-binary.ts';
+import { baoBinary } from '../support/server.ts';
 import { startBroker } from '../support/broker.ts';
 import { environment } from './quorate.ts';
 

@@ -2,7 +2,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { startCluster, type ThrowawayCluster } from '../../src/rehearsal/cluster.ts';
-import { baoBinary } from '../support/bao-binary.ts';
+import { baoBinary } from '../support/server.ts';
 import { at, call } from '../support/http.ts';
 import { waitUntil } from '../support/wait.ts';
 

@@ -8,7 +8,7 @@ import type { Session } from '../../src/vault/peer.ts';
 import { peersOf } from '../support/ceremony.ts';
 import { callPeer, sharedCluster } from '../support/cluster.ts';
 import { codeOf } from '../support/errors.ts';
-import { vaultBinary } from '../support/vault-binary.ts';
+import { describeOn } from '../support/only-on.ts';
 
 const POLICY = 'path "secret/*" {\n  capabilities = ["read"]\n}\n\n';
 
@@ -155,7 +155,7 @@ describe('first writes', () => {
   });
 });
 
-describe.skipIf(vaultBinary() === undefined)('first writes on HashiCorp Vault', () => {
+describeOn('vault')('first writes on HashiCorp Vault', () => {
   const live = sharedCluster({ peers: 1, flavour: 'vault' });
 
   it('are made once, the audit device too, and found again', async () => {

@@ -1,3 +1,4 @@
+// Servers: none
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { open } from 'node:fs/promises';

@@ -8,7 +8,7 @@ import { type LiveEdge, putEdgeBefore } from '../support/edge.ts';
 import { startHaproxy } from '../support/haproxy.ts';
 import { at } from '../support/http.ts';
 import { errorCode, quorate } from '../support/quorate.ts';
-import { vaultBinary } from '../support/vault-binary.ts';
+import { FLAVOUR, SERVER } from '../support/server.ts';
 
 interface Checked {
   readonly status: number | null;
@@ -18,10 +18,8 @@ interface Checked {
   readonly all: readonly string[];
 }
 
-const flavours = (['openbao', 'vault'] as const).filter((one) => one === 'openbao' || vaultBinary() !== undefined);
-
-describe.each(flavours)('quorate edge check, before three peers of %s', (flavour) => {
-  const live = sharedCluster({ flavour });
+describe(`quorate edge check, before three peers of ${SERVER}`, () => {
+  const live = sharedCluster();
   let edge: LiveEdge;
 
   const askLeader = async (method: string, path: string, body?: unknown) => {
@@ -37,7 +35,7 @@ describe.each(flavours)('quorate edge check, before three peers of %s', (flavour
   });
 
   async function check(...args: readonly string[]): Promise<Checked> {
-    const env = { [flavour === 'vault' ? 'VAULT_TOKEN' : 'BAO_TOKEN']: live().rootToken };
+    const env = { [FLAVOUR === 'vault' ? 'VAULT_TOKEN' : 'BAO_TOKEN']: live().rootToken };
     const words = ['edge', 'check', '--format', 'json', ...args];
     const { status, stdout, stderr } = await quorate(words, { cwd: edge.folder, env });
     expect(stderr).not.toContain('error');
@@ -70,13 +68,13 @@ describe.each(flavours)('quorate edge check, before three peers of %s', (flavour
     }
     const leader = live().cluster.peers[(await leaderIndex(live().cluster)) ?? 0];
     const { status, faults, requests, all } = await check(
-      ...(flavour === 'openbao' ? ['--audit-log', leader?.auditFile ?? ''] : []),
+      ...(FLAVOUR === 'openbao' ? ['--audit-log', leader?.auditFile ?? ''] : []),
     );
     expect([status, faults]).toEqual([0, []]);
     expect(all).toEqual(
       expect.arrayContaining(['client-address', 'bound-token', 'limit', 'health-checks', 'drill', 'listed-address']),
     );
-    expect(all.includes('audit-log')).toBe(flavour === 'openbao');
+    expect(all.includes('audit-log')).toBe(FLAVOUR === 'openbao');
     expect(requests).toBeLessThanOrEqual(30);
     expect((await askLeader('GET', 'auth/token/roles?list=true')).status).toBe(404);
     const quotas = at((await askLeader('GET', 'sys/quotas/rate-limit?list=true')).body, 'data', 'keys');

@@ -13,13 +13,11 @@ import { type LiveEdge, putEdgeBefore } from '../support/edge.ts';
 import { at } from '../support/http.ts';
 import { quorate } from '../support/quorate.ts';
 import { prepareRotation, rosterOf } from '../support/rotation.ts';
-import { vaultBinary } from '../support/vault-binary.ts';
+import { FLAVOUR, SERVER } from '../support/server.ts';
 import { waitUntil } from '../support/wait.ts';
 
-const flavours = (['openbao', 'vault'] as const).filter((one) => one === 'openbao' || vaultBinary() !== undefined);
-
-describe.each(flavours)('an edge at layer 4 before three peers of %s', (flavour) => {
-  const live = sharedCluster({ flavour, voters: true });
+describe(`an edge at layer 4 before three peers of ${SERVER}`, () => {
+  const live = sharedCluster({ voters: true });
   let edge: LiveEdge;
   const door = (index: number) => ({ address: edge.doors[index] ?? '', caFile: live().cluster.caFile });
   const leader = () => ({ address: edge.leader, caFile: live().cluster.caFile });
@@ -31,7 +29,7 @@ describe.each(flavours)('an edge at layer 4 before three peers of %s', (flavour)
     ];
     edge = await putEdgeBefore(live(), { networks, limits: { connections: 5, logins: { 'per-node': 1 } } });
     const token = live().rootToken;
-    if (flavour === 'vault') {
+    if (FLAVOUR === 'vault') {
       for (const [index, { auditFile }] of live().cluster.peers.entries()) {
         if ((await leaderIndex(live().cluster)) !== index) continue;
         const body = { type: 'file', options: { file_path: auditFile } };

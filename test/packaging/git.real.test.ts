@@ -1,3 +1,4 @@
+// Servers: openbao (tests the installation, for which one server is enough)
 import { execFile } from 'node:child_process';
 import { lstat, mkdir, mkdtemp, readdir, rm, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -5,7 +6,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { version } from '../../src/core/build.ts';
-import { baoBinary } from '../support/bao-binary.ts';
+import { baoBinary } from '../support/server.ts';
 import { RUN_MARK } from '../support/run-mark.ts';
 
 const run = promisify(execFile);

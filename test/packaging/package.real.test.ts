@@ -1,3 +1,4 @@
+// Servers: openbao (tests the installation, for which one server is enough)
 import { execFile } from 'node:child_process';
 import { X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { loadConfig } from '../../src/config/config.ts';
 import { startCluster } from '../../src/rehearsal/cluster.ts';
-import { baoBinary } from '../support/bao-binary.ts';
+import { baoBinary } from '../support/server.ts';
 import {
   callPeer,
   copyData,
@@ -19,8 +19,8 @@ import {
   waitForVoters,
 } from '../support/cluster.ts';
 import { at } from '../support/http.ts';
+import { describeOn } from '../support/only-on.ts';
 import { isRunning, processesNaming } from '../support/processes.ts';
-import { vaultBinary } from '../support/vault-binary.ts';
 import { waitUntil } from '../support/wait.ts';
 
 async function statuses(cluster: Awaited<ReturnType<typeof freshCluster>>): Promise<Record<string, unknown>[]> {
@@ -159,7 +159,7 @@ describe('starting a temporary cluster', () => {
   });
 });
 
-describe.skipIf(vaultBinary() === undefined)('a temporary HashiCorp Vault cluster', () => {
+describeOn('vault')('a temporary HashiCorp Vault cluster', () => {
   const shared = sharedCluster({ flavour: 'vault' });
 
   it('has three peers with one cluster id, which become voters', async () => {

@@ -7,7 +7,7 @@ import { programRunner } from '../../src/core/programs/run.ts';
 import type { ThrowawayCluster } from '../../src/rehearsal/cluster.ts';
 import { createCustodians } from '../../src/rehearsal/custodians.ts';
 import { removeFiles, stopKept } from '../../src/rehearsal/kept.ts';
-import { baoBinary } from '../support/bao-binary.ts';
+import { baoBinary } from '../support/server.ts';
 import { callPeer, freshCluster, temporaryFolder } from '../support/cluster.ts';
 import { isRunning, processesNaming } from '../support/processes.ts';
 import { waitUntil } from '../support/wait.ts';

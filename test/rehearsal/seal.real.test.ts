@@ -2,7 +2,7 @@ import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { temporaryFolder } from '../support/cluster.ts';
-import { baoBinary } from '../support/bao-binary.ts';
+import { baoBinary } from '../support/server.ts';
 import { processesNaming } from '../support/processes.ts';
 import { waitUntil } from '../support/wait.ts';
 import { errorCode, quorate } from '../support/quorate.ts';

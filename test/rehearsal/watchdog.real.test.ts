@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { describe, expect, it } from 'vitest';
 import { Watchdog } from '../../src/rehearsal/watchdog.ts';
-import { baoBinary } from '../support/bao-binary.ts';
+import { baoBinary } from '../support/server.ts';
 import { temporaryFolder } from '../support/cluster.ts';
 import { isRunning, processesNaming } from '../support/processes.ts';
 import { waitUntil } from '../support/wait.ts';

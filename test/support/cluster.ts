@@ -3,12 +3,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeAll } from 'vitest';
 import { type ClusterOptions, startCluster, type ThrowawayCluster } from '../../src/rehearsal/cluster.ts';
+import { PEER_FILES } from '../../src/rehearsal/layout.ts';
 import { askAfterFailure, atEnd } from './at-end.ts';
-import { baoBinary } from './bao-binary.ts';
+import { FLAVOUR, SERVER, serverBinary } from './server.ts';
 import { at, call, type HttpOptions, type HttpReply } from './http.ts';
 import { endsOfLogs } from './server-logs.ts';
 import { keepSeed, nextSeed, settle, takeSeed } from './seeds.ts';
-import { vaultBinary } from './vault-binary.ts';
 import { waitUntil } from './wait.ts';
 
 type FreshOptions = Partial<Omit<ClusterOptions, 'folder' | 'binary'>>;
@@ -56,9 +56,8 @@ const FRUGAL = { GOGC: 'off', GOMEMLIMIT: '300MiB' };
 
 /** A cluster whose peers listen, uninitialised. Under a second. */
 export async function freshCluster(options: FreshOptions = {}): Promise<ThrowawayCluster> {
-  const flavour = options.flavour ?? 'openbao';
-  const binary = flavour === 'openbao' ? await baoBinary() : vaultBinary();
-  if (binary === undefined) throw new Error('there is no HashiCorp Vault: the test should have been skipped');
+  const flavour = options.flavour ?? FLAVOUR;
+  const binary = await serverBinary(flavour);
   const environment = { ...FRUGAL, ...options.environment };
   const folder = join(await temporaryFolder(), 'cluster');
   const cluster = await startCluster({ ...options, flavour, binary, folder, environment });
@@ -72,6 +71,7 @@ export async function initialisedCluster(options: InitOptions = {}): Promise<Liv
   const { cluster } = live;
   await unsealPeer(live, 0);
   await waitUntil('the first peer leads', () => leaderIndex(cluster));
+  if (options.audit ?? true) await enableAudit(live);
   await Promise.all(cluster.peers.slice(1).map((_, index) => letJoin(cluster, index + 1)));
   await unsealAll(live);
   if (options.voters ?? false) await waitForVoters(live);
@@ -83,8 +83,8 @@ export async function initialisedCluster(options: InitOptions = {}): Promise<Liv
 async function seededCluster(given: InitOptions): Promise<LiveCluster> {
   // `letJoin` has them join.
   const options = { ...given, joins: false };
-  const { flavour = 'openbao', shares = 3, threshold = 2, audit = true } = options;
-  const folder = nextSeed([flavour, shares, threshold, audit ? 'audited' : 'silent'].join('-'));
+  const { flavour = FLAVOUR, shares = 3, threshold = 2, audit = true } = options;
+  const folder = nextSeed([SERVER, flavour, shares, threshold, audit ? 'audited' : 'silent'].join('-'));
   const seed = folder === undefined ? undefined : await takeSeed(folder);
   if (seed !== undefined) {
     const cluster = await freshCluster({ ...options, prepare: seed.sow });
@@ -95,6 +95,14 @@ async function seededCluster(given: InitOptions): Promise<LiveCluster> {
   const live = await initialise(cluster, { shares, threshold });
   if (folder !== undefined) await keepSeed(folder, cluster, { shares: live.shares, rootToken: live.rootToken });
   return live;
+}
+
+/** Gives Vault the audit device that OpenBao has in its configuration: each peer writes to its own `auditFile`. */
+export async function enableAudit({ cluster, rootToken: token }: LiveCluster): Promise<void> {
+  if (cluster.flavour !== 'vault') return;
+  const body = { type: 'file', options: { file_path: PEER_FILES.audit } };
+  const reply = await callPeer(cluster, (await leaderIndex(cluster)) ?? 0, 'PUT', 'sys/audit/main', { token, body });
+  if (reply.status !== 204) throw new Error(`enabling the audit device answered ${JSON.stringify(reply.body)}`);
 }
 
 /** Has a peer join at once, which by itself would ask the others every 2 s. */

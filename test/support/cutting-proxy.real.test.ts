@@ -1,3 +1,4 @@
+// Servers: openbao (tests the proxy of the tests)
 import { describe, expect, it } from 'vitest';
 import { callPeer, freshCluster } from './cluster.ts';
 import { startCuttingProxy } from './cutting-proxy.ts';

@@ -2,7 +2,6 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll } from 'vitest';
 import { defined } from '../../src/core/defined.ts';
-import { vaultBinary } from './vault-binary.ts';
 import { callPeer, initialisedCluster, type LiveCluster, temporaryFolder } from './cluster.ts';
 import type { TestDatabase } from './database-server.ts';
 import { at, type HttpReply } from './http.ts';
@@ -29,10 +28,10 @@ interface HandMade {
 /** The role of the documentation's example. */
 const CREATION = `CREATE ROLE "{{name}}" WITH LOGIN PASSWORD '{{password}}' VALID UNTIL '{{expiration}}'; GRANT SELECT ON ALL TABLES IN SCHEMA public TO "{{name}}";`;
 
-async function startHandMade(flavour: 'openbao' | 'vault'): Promise<HandMade> {
+async function startHandMade(): Promise<HandMade> {
   const [database, live, folder] = await Promise.all([
     startPostgres(),
-    initialisedCluster({ flavour, peers: 1, shares: 1, threshold: 1 }),
+    initialisedCluster({ peers: 1, shares: 1, threshold: 1 }),
     temporaryFolder(),
   ]);
   const { cluster, rootToken: token } = live;
@@ -70,19 +69,15 @@ async function startHandMade(flavour: 'openbao' | 'vault'): Promise<HandMade> {
 }
 
 /** One for all tests of a `describe`. */
-export function sharedHandMade(flavour: 'openbao' | 'vault'): () => HandMade {
+export function sharedHandMade(): () => HandMade {
   let made: HandMade | undefined;
   beforeAll(async () => {
-    made = await startHandMade(flavour);
+    made = await startHandMade();
   });
   return () => {
     if (made === undefined) throw new Error('the shared server exists only while tests run');
     return made;
   };
 }
-
-/** The servers to try: HashiCorp Vault where it is at hand. */
-export const FLAVOURS: readonly ('openbao' | 'vault')[] =
-  vaultBinary() === undefined ? ['openbao'] : ['openbao', 'vault'];
 
 export const tokenOf = (reply: HttpReply): string => String(at(reply.body, 'auth', 'client_token'));

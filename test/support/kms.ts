@@ -7,7 +7,7 @@ import { KmsPlugin } from '../../src/hsm/kms/client.ts';
 import { installPlugin, type Installed, pluginStanza } from '../../src/hsm/kms/install.ts';
 import type { ThrowawayCluster } from '../../src/rehearsal/cluster.ts';
 import { atEnd } from './at-end.ts';
-import { baoBinary } from './bao-binary.ts';
+import { baoBinary } from './server.ts';
 import { callPeer, freshCluster, leaderIndex, temporaryFolder } from './cluster.ts';
 import { at, type HttpReply } from './http.ts';
 import { compile } from './pkcs11-stub.ts';

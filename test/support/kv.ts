@@ -35,9 +35,9 @@ export async function lockStoreAnswers({ cluster, rootToken: token }: LiveCluste
   });
 }
 
-async function startKv(flavour: 'openbao' | 'vault'): Promise<KvServer> {
+async function startKv(): Promise<KvServer> {
   const [live, folder] = await Promise.all([
-    initialisedCluster({ flavour, peers: 1, shares: 1, threshold: 1 }),
+    initialisedCluster({ peers: 1, shares: 1, threshold: 1 }),
     temporaryFolder(),
   ]);
   const { cluster, rootToken: token } = live;
@@ -65,10 +65,10 @@ async function startKv(flavour: 'openbao' | 'vault'): Promise<KvServer> {
 }
 
 /** One for all tests of a `describe`. */
-export function sharedKv(flavour: 'openbao' | 'vault'): () => KvServer {
+export function sharedKv(): () => KvServer {
   let made: KvServer | undefined;
   beforeAll(async () => {
-    made = await startKv(flavour);
+    made = await startKv();
   });
   return () => {
     if (made === undefined) throw new Error('the shared server exists only while tests run');

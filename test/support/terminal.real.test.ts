@@ -1,3 +1,4 @@
+// Servers: none
 import { describe, expect, it } from 'vitest';
 import { openTerminal } from './terminal.ts';
 

@@ -1,20 +1,17 @@
 import { describe, expect, it } from 'vitest';
-import type { Flavour } from '../../src/vault/flavour.ts';
 import type { InitReply, Peer } from '../../src/vault/peer.ts';
 import { freshCluster, reseal, sharedCluster } from '../support/cluster.ts';
 import { codeOf } from '../support/errors.ts';
-import { vaultBinary } from '../support/vault-binary.ts';
+import { FLAVOUR, SERVER } from '../support/server.ts';
 import { waitUntil } from '../support/wait.ts';
 import { connectPeer, Secret } from './subject.ts';
 
-const flavours: readonly Flavour[] = ['openbao', 'vault'];
-
-describe.each(flavours)('%s', (flavour) => {
-  describe.skipIf(flavour === 'vault' && vaultBinary() === undefined)('a server', () => {
+describe(SERVER, () => {
+  describe('a server', () => {
     it('is initialised, told so again, and unsealed', async () => {
-      const cluster = await freshCluster({ flavour, peers: 1 });
+      const cluster = await freshCluster({ peers: 1 });
       const peer = connectPeer({ name: 'p', address: cluster.peers[0]?.address ?? '', ca: cluster.caFile });
-      expect(await peer.sealStatus()).toMatchObject({ flavour, initialised: false, sealed: true, shares: 0 });
+      expect(await peer.sealStatus()).toMatchObject({ initialised: false, sealed: true, shares: 0 });
       expect(await peer.health()).toMatchObject({ status: 501, initialised: false });
       expect(await codeOf(peer.unseal(Secret.fromText('ab'.repeat(33))))).toBe('not-initialised');
       expect(await codeOf(peer.initialise({ shares: 3, threshold: 4, recovery: false }))).toBe('server-error');
@@ -35,7 +32,7 @@ describe.each(flavours)('%s', (flavour) => {
     });
 
     describe('that lives', () => {
-      const live = sharedCluster({ flavour, peers: 1 });
+      const live = sharedCluster({ peers: 1 });
       const connect = (namespace?: string): Peer => {
         const { cluster } = live();
         const settings = { name: 'p', address: cluster.peers[0]?.address ?? '', ca: cluster.caFile };
@@ -47,7 +44,7 @@ describe.each(flavours)('%s', (flavour) => {
       it('tells its status, health and leader', async () => {
         const peer = connect();
         const status = await peer.sealStatus();
-        expect(status).toMatchObject({ flavour, initialised: true, sealed: false, shares: 3, threshold: 2 });
+        expect(status).toMatchObject({ initialised: true, sealed: false, shares: 3, threshold: 2 });
         expect(status.clusterId).toMatch(/^[0-9a-f-]{36}$/);
         const health = await peer.health();
         expect(health).toMatchObject({ status: 200, sealed: false, standby: false });
@@ -108,7 +105,7 @@ describe.each(flavours)('%s', (flavour) => {
       it('has namespaces, or they are refused', async () => {
         const peer = connect();
         const session = peer.session(token());
-        if (flavour === 'vault') {
+        if (FLAVOUR === 'vault') {
           // It would ignore the header and act in the root namespace.
           expect(await codeOf(session.inNamespace('team').write('sys/mounts/stray', { type: 'kv' }))).toBe(
             'server-unsupported',

@@ -1,22 +1,20 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import type { Flavour } from '../../src/vault/flavour.ts';
 import { sharedCluster } from '../support/cluster.ts';
 import { codeOf } from '../support/errors.ts';
-import { vaultBinary } from '../support/vault-binary.ts';
+import { FLAVOUR, SERVER } from '../support/server.ts';
 import { contractSubjects } from './subjects.ts';
 
 // The points of contract.real.test.ts that only a real server can show. A number here is the point's number there.
 
-const flavours: readonly Flavour[] = ['openbao', 'vault'];
 const subjects = await contractSubjects();
 
 afterEach(() => {
   vi.unstubAllEnvs();
 });
 
-describe.each(flavours)('%s', (flavour) => {
-  describe.skipIf(flavour === 'vault' && vaultBinary() === undefined)('a server', () => {
-    const live = sharedCluster({ flavour, peers: 1 });
+describe(SERVER, () => {
+  describe('a server', () => {
+    const live = sharedCluster({ peers: 1 });
 
     describe.each(subjects)('and the $name', ({ name, client: { connectPeer, Secret } }) => {
       const connect = (): ReturnType<typeof connectPeer> => {
@@ -58,7 +56,7 @@ describe.each(flavours)('%s', (flavour) => {
         const path = await session.peer.endpoint('rotate-root-key');
         expect(await session.read(`${path}/init`)).toMatchObject({ started: false, required: 2 });
         expect(await session.read(`${await session.peer.endpoint('generate-root')}/attempt`)).toMatchObject({
-          otp_length: flavour === 'vault' ? 28 : 26,
+          otp_length: FLAVOUR === 'vault' ? 28 : 26,
         });
       });
 

@@ -4,10 +4,10 @@ import { describe, expect, it } from 'vitest';
 import { BUILD, sharedBench } from '../../support/access.ts';
 import { makeChain } from '../../support/certificate-chain.ts';
 import { startCuttingProxy } from '../../support/cutting-proxy.ts';
-import { FLAVOURS } from '../../support/hand-made.ts';
 import { at } from '../../support/http.ts';
 import { makeIssuer } from '../../support/issuer.ts';
 import { type Ended, errorCode, startQuorate } from '../../support/quorate.ts';
+import { SERVER } from '../../support/server.ts';
 
 const [ci] = BUILD.roles;
 const SETUP = {
@@ -57,8 +57,8 @@ const faultsOf = (ended: Ended): readonly string[] =>
     findings.filter(({ level }) => level !== 'ok').map(({ level, code }) => `${role} ${level} ${code}`),
   );
 
-describe.each(FLAVOURS)('access doctor on %s', (flavour) => {
-  const shared = sharedBench({ flavour });
+describe(`access doctor on ${SERVER}`, () => {
+  const shared = sharedBench();
 
   /** All that can be used of what the server has: tokens, keys, and certificates that are not revoked. */
   const alive = async (): Promise<readonly string[]> => {

@@ -5,9 +5,10 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { BUILD, HOME, sharedBench } from '../../support/access.ts';
 import { startCuttingProxy } from '../../support/cutting-proxy.ts';
-import { FLAVOURS, tokenOf } from '../../support/hand-made.ts';
+import { tokenOf } from '../../support/hand-made.ts';
 import { at } from '../../support/http.ts';
 import { type Ended, errorCode, quorate } from '../../support/quorate.ts';
+import { FLAVOUR, SERVER } from '../../support/server.ts';
 import { startSshd } from '../../support/sshd.ts';
 
 const web = { name: 'web', domains: ['app.internal'], ttl: '24h' };
@@ -20,8 +21,8 @@ const signed = {
 const admin = { name: 'admin', principals: ['root'], ttl: '30m' };
 const words = ({ stderr }: Ended): string => stderr.replaceAll(/\s+/g, ' ');
 
-describe.each(FLAVOURS)('the engines of access setup on %s', (flavour) => {
-  const shared = sharedBench({ flavour });
+describe(`the engines of access setup on ${SERVER}`, () => {
+  const shared = sharedBench();
 
   /** What `quorate exec` gives to a job that has one policy. */
   const execute = async (policy: string, options: readonly string[], script: string): Promise<Ended> => {
@@ -75,7 +76,7 @@ describe.each(FLAVOURS)('the engines of access setup on %s', (flavour) => {
     const later = { common_name: 'app.internal', not_after: '2030-01-01T00:00:00Z' };
     const token = tokenOf(await asRoot('POST', 'auth/token/create', { policies: ['quorate-access.build.ci'] }));
     const longer = await from(HOME, 'pki/issue/web', later, token);
-    expect(longer.status, JSON.stringify(longer.body)).toBe(flavour === 'openbao' ? 400 : 403);
+    expect(longer.status, JSON.stringify(longer.body)).toBe(FLAVOUR === 'openbao' ? 400 : 403);
     for (const common_name of ['other.internal', 'x.app.internal', '*.app.internal', 'localhost']) {
       expect((await asRoot('POST', 'pki/issue/web', { common_name })).status, common_name).toBe(400);
     }
@@ -236,7 +237,7 @@ describe.each(FLAVOURS)('the engines of access setup on %s', (flavour) => {
     const keys = await asRoot('GET', 'lost-services/keys?list=true');
     expect(at(keys.body, 'data', 'keys')).toHaveLength(1);
     expect(existsSync(join(folder, 'lost.csr'))).toBe(true);
-    if (flavour === 'openbao') expect(await issuers('lost-ssh')).toHaveLength(1);
+    if (FLAVOUR === 'openbao') expect(await issuers('lost-ssh')).toHaveLength(1);
   });
 });
 

@@ -6,13 +6,11 @@ import { makeChain } from '../../support/certificate-chain.ts';
 import { at, type HttpReply } from '../../support/http.ts';
 import { makeIssuer } from '../../support/issuer.ts';
 import { errorCode } from '../../support/quorate.ts';
-import { vaultBinary } from '../../support/vault-binary.ts';
+import { FLAVOUR, SERVER } from '../../support/server.ts';
 
 const [ci] = BUILD.roles;
-const flavours = ['openbao', ...(vaultBinary() === undefined ? [] : (['vault'] as const))] as const;
-
-describe.each(flavours)('access setup on %s', (flavour) => {
-  const shared = sharedBench({ flavour });
+describe(`access setup on ${SERVER}`, () => {
+  const shared = sharedBench();
 
   it('shows what would change, and asks', async () => {
     const { access, asRoot, write } = await shared();
@@ -29,7 +27,7 @@ describe.each(flavours)('access setup on %s', (flavour) => {
     const { access, asRoot, write } = await shared();
     await write('build.yaml', {
       ...BUILD,
-      'check-and-set': { stores: ['kv'], policies: flavour === 'openbao' },
+      'check-and-set': { stores: ['kv'], policies: FLAVOUR === 'openbao' },
       'audit-idempotency-key': true,
     });
     const made = await access('setup', 'build.yaml', '--yes');
@@ -49,7 +47,7 @@ describe.each(flavours)('access setup on %s', (flavour) => {
     // Others have to say what they replace, from now on.
     expect((await asRoot('POST', 'kv/data/build/x', { data: { a: 1 } })).status).toBe(400);
     expect((await asRoot('POST', 'kv/data/build/x', { data: { a: 1 }, options: { cas: 0 } })).status).toBe(200);
-    if (flavour === 'openbao') {
+    if (FLAVOUR === 'openbao') {
       const policy = 'path "*" { capabilities = ["read"] }';
       expect((await asRoot('POST', 'sys/policies/acl/quorate-access.build.ci', { policy })).status).toBe(400);
     }
@@ -82,7 +80,7 @@ describe.each(flavours)('access setup on %s', (flavour) => {
     await bench.write('build.yaml', { ...BUILD, roles });
     const made = await bench.access('setup', 'build.yaml', '--yes');
     expect(made.status, made.stderr).toBe(0);
-    if (flavour === 'vault') expect(made.stderr.replaceAll(/\s+/g, ' ')).toContain('billing stays without a limit');
+    if (FLAVOUR === 'vault') expect(made.stderr.replaceAll(/\s+/g, ' ')).toContain('billing stays without a limit');
     expect((await bench.access('setup', 'build.yaml', '--check')).status).toBe(0);
     const enter = async (from: string, { server: cert, key }: { server: string; key: string }): Promise<number> =>
       (await bench.from(from, 'auth/cert/login', { name: 'billing' }, undefined, { cert, key })).status;
@@ -90,7 +88,7 @@ describe.each(flavours)('access setup on %s', (flavour) => {
     expect(await enter(ELSEWHERE, own)).toBeGreaterThanOrEqual(400);
     expect(await enter(HOME, other)).toBeGreaterThanOrEqual(400);
     const rest = [await enter(HOME, own), await enter(HOME, own), await enter(HOME, own), await enter(HOME, own)];
-    expect(rest.includes(429)).toBe(flavour === 'openbao');
+    expect(rest.includes(429)).toBe(FLAVOUR === 'openbao');
   });
 
   it('lets in the jobs of one project by the tokens that their CI signs', async () => {

@@ -7,7 +7,7 @@ import { pluginStanza } from '../../../src/hsm/kms/install.ts';
 import { openLibrary } from '../../../src/hsm/pkcs11/library.ts';
 import { startCluster } from '../../../src/rehearsal/cluster.ts';
 import { Secret } from '../../../src/core/secret.ts';
-import { baoBinary } from '../../support/bao-binary.ts';
+import { baoBinary } from '../../support/server.ts';
 import { at, call } from '../../support/http.ts';
 import { SOFTHSM_MODULE } from '../../support/softhsm.ts';
 import { waitUntil } from '../../support/wait.ts';

@@ -6,8 +6,8 @@ import { callPeer, initialisedCluster, type LiveCluster, temporaryFolder } from 
 import { at } from '../../support/http.ts';
 import { startLoadBalancer } from '../../support/load-balancer.ts';
 import { type Ended, errorCode, quorateHere } from '../../support/quorate.ts';
+import { FLAVOUR, SERVER } from '../../support/server.ts';
 import { asks, typeQuorate, typeShare } from '../../support/typing.ts';
-import { vaultBinary } from '../../support/vault-binary.ts';
 
 /** From a cluster as `operator init` leaves it to a drill, by what quorate itself tells people to type. */
 
@@ -48,17 +48,15 @@ async function followToDrill(run: Run, folder: string, shares: readonly string[]
   expect(drilled.status, drilled.stderr).toBe(0);
 }
 
-describe.each([
-  { flavour: 'openbao', peers: 3, skipped: false },
-  { flavour: 'vault', peers: 3, skipped: vaultBinary() === undefined },
-] as const)('quorate adopt, $flavour', ({ flavour, peers, skipped }) => {
-  describe.skipIf(skipped)('from operator init to the first drill', () => {
+describe(`quorate adopt on ${SERVER}`, () => {
+  const peers = 3;
+  describe('from operator init to the first drill', () => {
     let live: LiveCluster;
     let folder: string;
     let env: Record<string, string>;
 
     beforeAll(async () => {
-      live = await initialisedCluster({ flavour, peers, voters: true });
+      live = await initialisedCluster({ peers, voters: true, audit: FLAVOUR === 'openbao' });
       folder = await temporaryFolder();
       const { cluster, rootToken } = live;
       let turn = 0;
@@ -93,7 +91,7 @@ describe.each([
       const { peers: found, changes, left } = resultOf(adopted);
       expect(found.map(({ address }) => address)).toEqual(cluster.peers.map(({ address }) => address));
       expect(found.map(({ name }) => name)).toEqual(cluster.peers.map(({ name }) => name));
-      expect(changes.some(({ path }) => path === 'sys/audit/file')).toBe(flavour === 'vault');
+      expect(changes.some(({ path }) => path === 'sys/audit/file')).toBe(FLAVOUR === 'vault');
       expect(left.map(({ code }) => code)).toEqual(['roster']);
       expect((await stat(join(folder, 'prod-login.secret-id'))).mode & 0o777).toBe(0o600);
     });
@@ -108,7 +106,7 @@ describe.each([
     it('leads to a drill that passes', () => followToDrill(run, folder, live.shares));
 
     // The rest is the same on either.
-    if (flavour === 'vault') return;
+    if (FLAVOUR === 'vault') return;
 
     it('makes the login of ceremonies anew when it was deleted', async () => {
       const { cluster, rootToken: token } = live;

@@ -6,9 +6,9 @@ import { callPeer, type LiveCluster, sharedCluster, temporaryFolder } from '../.
 import { lastRecord } from '../../support/desk.ts';
 import { at } from '../../support/http.ts';
 import { callSeal, sealedOn, writeNamespacePolicy } from '../../support/namespaces.ts';
+import { describeOn } from '../../support/only-on.ts';
 import { type Ended, errorCode, quorateHere } from '../../support/quorate.ts';
 import { ceremonyToken } from '../../support/quorum.ts';
-import { vaultBinary } from '../../support/vault-binary.ts';
 
 async function desk(live: LiveCluster, namespaces: readonly Readonly<Record<string, string>>[]): Promise<string> {
   const folder = await temporaryFolder();
@@ -126,7 +126,7 @@ describe('commands in a namespace', () => {
   });
 });
 
-describe.skipIf(vaultBinary() === undefined)('commands in a namespace of HashiCorp Vault', () => {
+describeOn('vault')('commands in a namespace of HashiCorp Vault', () => {
   const shared = sharedCluster({ flavour: 'vault', peers: 1 });
 
   it('are refused: it would act in the root namespace', async () => {

@@ -4,14 +4,14 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { describe, expect, it } from 'vitest';
-import { baoBinary } from '../../support/bao-binary.ts';
+import { baoBinary, FLAVOUR, SERVER } from '../../support/server.ts';
 import { callPeer, freshCluster, initialise, reseal, temporaryFolder, unsealAll } from '../../support/cluster.ts';
 import { layDesk } from '../../support/desk.ts';
 import { gnupgHome } from '../../support/gnupg.ts';
 import { at } from '../../support/http.ts';
+import { itOn } from '../../support/only-on.ts';
 import { errorCode, quorate, quorateHere } from '../../support/quorate.ts';
 import { OPEN, SEALED, standings } from '../../support/sealed.ts';
-import { vaultBinary } from '../../support/vault-binary.ts';
 import { waitUntil } from '../../support/wait.ts';
 
 const run = promisify(execFile);
@@ -25,9 +25,9 @@ async function shareFiles(folder: string, shares: readonly string[]): Promise<st
   return args;
 }
 
-describe.each(['openbao', 'vault'] as const)('%s', (flavour) => {
-  it.skipIf(flavour === 'vault' && vaultBinary() === undefined)('one server that no config describes', async () => {
-    const cluster = await freshCluster({ flavour, peers: 1 });
+describe(SERVER, () => {
+  it('one server that no config describes', async () => {
+    const cluster = await freshCluster({ peers: 1 });
     const folder = await temporaryFolder();
     const address = cluster.peers[0]?.address ?? '';
     const before = await quorateHere(['unseal', '--address', address, '--ca', cluster.caFile], { cwd: folder });
@@ -37,7 +37,7 @@ describe.each(['openbao', 'vault'] as const)('%s', (flavour) => {
     const first = await quorateHere(['unseal', '--address', address, '--ca', cluster.caFile, ...args], { cwd: folder });
     expect([first.status, await standings(live)]).toEqual([0, [OPEN]]);
     await reseal(live);
-    const name = flavour === 'vault' ? 'VAULT' : 'BAO';
+    const name = FLAVOUR === 'vault' ? 'VAULT' : 'BAO';
     const env = { [`${name}_ADDR`]: address, [`${name}_CACERT`]: cluster.caFile };
     const second = await quorateHere(['unseal', ...args], { cwd: folder, env });
     expect([second.status, await standings(live)]).toEqual([0, [OPEN]]);
@@ -45,8 +45,8 @@ describe.each(['openbao', 'vault'] as const)('%s', (flavour) => {
     await cluster.remove();
   });
 
-  it.skipIf(flavour === 'vault' && vaultBinary() === undefined)('the only share of a 1 of 1', async () => {
-    const cluster = await freshCluster({ flavour, peers: 1 });
+  it('the only share of a 1 of 1', async () => {
+    const cluster = await freshCluster({ peers: 1 });
     const folder = await temporaryFolder();
     const live = await initialise(cluster, { shares: 1, threshold: 1 });
     const server = ['--address', cluster.peers[0]?.address ?? '', '--ca', cluster.caFile];
@@ -60,9 +60,9 @@ describe.each(['openbao', 'vault'] as const)('%s', (flavour) => {
   });
 
   // OpenBao's: unseal-wire.real.test.ts.
-  if (flavour === 'openbao') return;
-  it.skipIf(vaultBinary() === undefined)('three peers after a restart', async () => {
-    const cluster = await freshCluster({ flavour });
+  if (FLAVOUR === 'openbao') return;
+  itOn('vault')('three peers after a restart', async () => {
+    const cluster = await freshCluster();
     const live = await initialise(cluster, { shares: 3, threshold: 2 });
     await unsealAll(live);
     await reseal(live);

@@ -9,7 +9,7 @@ import { expectComplete } from '../../support/completion.ts';
 import { callPeer, freshCluster, temporaryFolder } from '../../support/cluster.ts';
 import { madeUpCustodians } from '../../support/custodians.ts';
 import { at } from '../../support/http.ts';
-import { vaultBinary } from '../../support/vault-binary.ts';
+import { describeOn } from '../../support/only-on.ts';
 
 let crew: Crew;
 
@@ -74,7 +74,7 @@ describe('init', () => {
   });
 });
 
-describe.skipIf(vaultBinary() === undefined)('init of HashiCorp Vault', () => {
+describeOn('vault')('init of HashiCorp Vault', () => {
   const WRITES = [
     { path: 'sys/audit/file', data: { type: 'file', options: { file_path: 'audit.log' } } },
     { path: 'sys/auth/approle', data: { type: 'approle' } },

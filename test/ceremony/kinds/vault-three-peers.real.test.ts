@@ -1,4 +1,5 @@
-import { beforeAll, describe, expect, it } from 'vitest';
+// Servers: vault
+import { beforeAll, expect, it } from 'vitest';
 import type { Roster } from '../../../src/ceremony/roster/schema.ts';
 import type { MadeUpCustodian } from '../../../src/rehearsal/custodians.ts';
 import { peersOf } from '../../support/ceremony.ts';
@@ -7,18 +8,18 @@ import { eventsOf, faultsOf } from '../../support/completion.ts';
 import { madeUpCustodians } from '../../support/custodians.ts';
 import { codeOf } from '../../support/errors.ts';
 import { at } from '../../support/http.ts';
+import { describeOn } from '../../support/only-on.ts';
 import { ceremonyToken, quorumCeremony } from '../../support/quorum.ts';
 import { exists, expectDone, planOf } from '../../support/root-token.ts';
 import { opensCold, prepareRotation, restarting, rosterOf, rotationScript, underWay } from '../../support/rotation.ts';
 import { leader, stepDown, withProxy } from '../../support/rotation-faults.ts';
 import { SEALED, standings } from '../../support/sealed.ts';
-import { vaultBinary } from '../../support/vault-binary.ts';
 
 const REKEY = 'sys/rekey/init';
 /** HashiCorp Vault takes audit devices by API only, and this one has none. */
 const accepted = new Map([['audit', 'a test']]);
 
-describe.skipIf(vaultBinary() === undefined)('three peers of HashiCorp Vault', () => {
+describeOn('vault')('three peers of HashiCorp Vault', () => {
   const shared = sharedCluster({ flavour: 'vault', voters: true });
   let crew: readonly MadeUpCustodian[];
   let live: LiveCluster;
@@ -152,7 +153,7 @@ describe.skipIf(vaultBinary() === undefined)('three peers of HashiCorp Vault', (
 });
 
 // It seals none but the one that leads, and the last of several cannot be elected any more.
-describe.skipIf(vaultBinary() === undefined)('one peer of HashiCorp Vault', () => {
+describeOn('vault')('one peer of HashiCorp Vault', () => {
   const shared = sharedCluster({ flavour: 'vault', peers: 1 });
 
   it('is sealed once enough custodians have shown their shares', async () => {

@@ -7,7 +7,7 @@ import type { Session } from '../../../src/vault/peer.ts';
 import { peersOf } from '../../support/ceremony.ts';
 import { callPeer, sharedCluster } from '../../support/cluster.ts';
 import { ceremonyToken } from '../../support/quorum.ts';
-import { vaultBinary } from '../../support/vault-binary.ts';
+import { FLAVOUR, SERVER } from '../../support/server.ts';
 
 const write = (path: string, data = {}): Plan[number] => ({ action: 'write', path, data });
 const remove = (path: string): Plan[number] => ({ action: 'delete', path });
@@ -17,9 +17,9 @@ const read = (path: string, expect?: Record<string, unknown>): Plan[number] => (
   ...defined({ expect }),
 });
 
-describe.each(['openbao', 'vault'] as const)('a plan on %s', (flavour) => {
-  describe.skipIf(flavour === 'vault' && vaultBinary() === undefined)('of a real server', () => {
-    const shared = sharedCluster({ flavour, peers: 1 });
+describe(`a plan on ${SERVER}`, () => {
+  describe('of a real server', () => {
+    const shared = sharedCluster({ peers: 1 });
     let session: Session;
 
     beforeAll(async () => {
@@ -65,7 +65,7 @@ describe.each(['openbao', 'vault'] as const)('a plan on %s', (flavour) => {
         remove('nowhere/roles/x'),
       ];
       // A plugin that OpenBao does not come with.
-      const missing = flavour === 'openbao' ? [expect.stringContaining('has no plugin github') as string] : [];
+      const missing = FLAVOUR === 'openbao' ? [expect.stringContaining('has no plugin github') as string] : [];
       expect([[], missing]).toContainEqual(await faults(...plan));
     });
 
@@ -73,7 +73,7 @@ describe.each(['openbao', 'vault'] as const)('a plan on %s', (flavour) => {
       const [audit, namespace] = [write('sys/audit/file', { type: 'file' }), write('sys/namespaces/team')];
       expect(await faults(audit, namespace)).toEqual([
         expect.stringContaining(
-          flavour === 'openbao' ? 'takes audit devices from its configuration' : 'namespaces need',
+          FLAVOUR === 'openbao' ? 'takes audit devices from its configuration' : 'namespaces need',
         ),
       ]);
     });

@@ -8,17 +8,11 @@ import { callPeer, sharedCluster } from '../../support/cluster.ts';
 import { startCuttingProxy } from '../../support/cutting-proxy.ts';
 import { codeOf } from '../../support/errors.ts';
 import { at } from '../../support/http.ts';
-import { vaultBinary } from '../../support/vault-binary.ts';
+import { SERVER } from '../../support/server.ts';
 
-describe.each(['openbao', 'vault'] as const)('root tokens on %s', (flavour) => {
-  const missing = flavour === 'vault' && vaultBinary() === undefined;
-  describe.skipIf(missing)('of a live server', () => {
-    const shared = missing ? undefined : sharedCluster({ flavour, peers: 1 });
-
-    const live = (): ReturnType<NonNullable<typeof shared>> => {
-      if (shared === undefined) throw new Error('this test should have been skipped');
-      return shared();
-    };
+describe(`root tokens on ${SERVER}`, () => {
+  describe('of a live server', () => {
+    const live = sharedCluster({ peers: 1 });
 
     function session(proxy?: { readonly address: string }): Session {
       const [peer] = peersOf(live().cluster, proxy);

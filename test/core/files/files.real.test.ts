@@ -1,3 +1,4 @@
+// Servers: none
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { openTerminal } from '../../support/terminal.ts';

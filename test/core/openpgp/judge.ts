@@ -4,7 +4,7 @@ import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { baoBinary } from '../../support/bao-binary.ts';
+import { baoBinary } from '../../support/server.ts';
 
 /** One server with one share, whose rotations judge keys: encrypting to one that is bad fails and changes nothing. */
 export class Judge {

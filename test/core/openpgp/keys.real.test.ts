@@ -1,3 +1,4 @@
+// Servers: openbao (uses the bao program to encrypt)
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';

@@ -1,9 +1,10 @@
+// Servers: openbao (tests the lookup of OpenBao's pip wrapper)
 import { chmod, mkdir, readFile, realpath, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { findServer } from '../../../src/core/programs/bao.ts';
 import { programRunner } from '../../../src/core/programs/run.ts';
-import { baoBinary } from '../../support/bao-binary.ts';
+import { baoBinary } from '../../support/server.ts';
 import { temporaryFolder } from '../../support/cluster.ts';
 
 /** A folder with an executable file `name` in it. */

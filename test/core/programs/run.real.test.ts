@@ -1,3 +1,4 @@
+// Servers: none
 import { inspect } from 'node:util';
 import { describe, expect, test } from 'vitest';
 import { type RunRequest, programRunner } from '../../../src/core/programs/run.ts';

@@ -2,10 +2,11 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { Receipt } from '../../../src/database/exec/receipt.ts';
-import { FLAVOURS, sharedHandMade, tokenOf } from '../../support/hand-made.ts';
+import { sharedHandMade, tokenOf } from '../../support/hand-made.ts';
 import { at } from '../../support/http.ts';
 import { makeIssuer } from '../../support/issuer.ts';
 import { errorCode } from '../../support/quorate.ts';
+import { SERVER } from '../../support/server.ts';
 
 const CREDS = 'path "database/creds/readonly" { capabilities = ["read"] }';
 const CHILD = 'path "auth/token/create" { capabilities = ["update"] }';
@@ -15,8 +16,8 @@ const REVOKE = 'path "sys/leases/revoke" { capabilities = ["update"] }';
 const BRIEF = ['--token-ttl', '5s'];
 const LONGER = 'sleep 6; psql -X -A -t -c "SELECT 1"';
 
-describe.each(FLAVOURS)('db exec with roles and logins that were there before, on %s', (flavour) => {
-  const shared = sharedHandMade(flavour);
+describe(`db exec with roles and logins that were there before, on ${SERVER}`, () => {
+  const shared = sharedHandMade();
   const issuer = makeIssuer();
 
   beforeAll(async () => {

@@ -1,7 +1,7 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { MongoClient } from 'mongodb';
-import { describe, expect, it } from 'vitest';
+import { expect, it } from 'vitest';
 import type { Finding } from '../../../src/core/finding.ts';
 import { sharedBroker } from '../../support/broker.ts';
 import { callPeer } from '../../support/cluster.ts';
@@ -9,10 +9,10 @@ import { credentialOf } from '../../support/credential.ts';
 import type { DatabaseUser } from '../../support/database-server.ts';
 import { ADMIN } from '../../support/doctor.ts';
 import { mongod } from '../../support/mongodb.ts';
+import { describeOn } from '../../support/only-on.ts';
 import { errorCode } from '../../support/quorate.ts';
-import { vaultBinary } from '../../support/vault-binary.ts';
 
-describe.skipIf(mongod === undefined || vaultBinary() === undefined)('MongoDB with HashiCorp Vault', () => {
+describeOn('vault').skipIf(mongod === undefined)('MongoDB with HashiCorp Vault', () => {
   const shared = sharedBroker({ engine: 'mongodb', flavour: 'vault', tls: 'verify-full' });
   const doctor = async (role: string, expected: string): Promise<readonly Finding[]> => {
     const { runHere, folder, database, root } = shared();
@@ -116,7 +116,7 @@ describe.skipIf(mongod === undefined || vaultBinary() === undefined)('MongoDB wi
   });
 });
 
-describe.skipIf(mongod === undefined)('MongoDB with OpenBao', () => {
+describeOn('openbao').skipIf(mongod === undefined)('MongoDB with OpenBao', () => {
   const shared = sharedBroker({ engine: 'mongodb', apply: false });
 
   it('is refused before anything is made, with the reason', async () => {

@@ -6,15 +6,16 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import type { ExecReceipt } from '../../../src/exec/receipt.ts';
 import { callPeer } from '../../support/cluster.ts';
 import { startCuttingProxy } from '../../support/cutting-proxy.ts';
-import { FLAVOURS, sharedHandMade } from '../../support/hand-made.ts';
+import { sharedHandMade } from '../../support/hand-made.ts';
 import { at } from '../../support/http.ts';
 import { makeIssuer } from '../../support/issuer.ts';
 import { errorCode, quorate, startQuorate } from '../../support/quorate.ts';
+import { SERVER } from '../../support/server.ts';
 import { startSshd, type TestSshd } from '../../support/sshd.ts';
 import { waitUntil } from '../../support/wait.ts';
 
-describe.each(FLAVOURS)('exec on %s', (flavour) => {
-  const shared = sharedHandMade(flavour);
+describe(`exec on ${SERVER}`, () => {
+  const shared = sharedHandMade();
   let sshd: TestSshd;
 
   beforeAll(async () => {

@@ -7,10 +7,10 @@ import { logInFrom, sharedBench } from '../../support/access.ts';
 import { unsealPeer } from '../../support/cluster.ts';
 import { startCuttingProxy } from '../../support/cutting-proxy.ts';
 import { forged } from '../../support/forge.ts';
-import { FLAVOURS } from '../../support/hand-made.ts';
 import { at } from '../../support/http.ts';
 import { type ApiServer, startApiServer } from '../../support/kubernetes.ts';
 import { errorCode, quorate, type Running, startQuorate } from '../../support/quorate.ts';
+import { SERVER } from '../../support/server.ts';
 import { waitUntil } from '../../support/wait.ts';
 
 const [server = '', etcd = ''] = [forged('kubernetes', 'kube-apiserver'), forged('kubernetes', 'etcd')];
@@ -18,8 +18,8 @@ const HERE = '127.0.0.1';
 const ACCOUNTS = '/api/v1/namespaces/apps/serviceaccounts';
 const PODS = '/api/v1/namespaces/apps/pods';
 
-describe.skipIf(server === '' || etcd === '').each(FLAVOURS)('exec --kubernetes on %s', (flavour) => {
-  const shared = sharedBench({ flavour, shares: 1, threshold: 1 });
+describe.skipIf(server === '' || etcd === '')(`exec --kubernetes on ${SERVER}`, () => {
+  const shared = sharedBench({ shares: 1, threshold: 1 });
   let api: ApiServer;
   let job = '';
 

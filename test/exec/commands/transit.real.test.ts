@@ -4,10 +4,9 @@ import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { ExecReceipt } from '../../../src/exec/receipt.ts';
 import { ELSEWHERE, logInFrom, sharedBench } from '../../support/access.ts';
-import { baoBinary } from '../../support/bao-binary.ts';
+import { baoBinary, SERVER } from '../../support/server.ts';
 import { unsealPeer } from '../../support/cluster.ts';
 import { startCuttingProxy } from '../../support/cutting-proxy.ts';
-import { FLAVOURS } from '../../support/hand-made.ts';
 import { at, type HttpReply } from '../../support/http.ts';
 import { errorCode, quorate, startQuorate } from '../../support/quorate.ts';
 import { waitUntil } from '../../support/wait.ts';
@@ -24,8 +23,8 @@ const SETUP = {
   ],
 };
 
-describe.each(FLAVOURS)('exec --transit on %s', (flavour) => {
-  const shared = sharedBench({ flavour, shares: 1, threshold: 1 });
+describe(`exec --transit on ${SERVER}`, () => {
+  const shared = sharedBench({ shares: 1, threshold: 1 });
   let [bao, job] = ['', ''];
 
   beforeAll(async () => {

@@ -1,10 +1,11 @@
+// Servers: openbao (the free edition of Vault has no HSM seals)
 import { execFile } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
-import { baoBinary } from '../../support/bao-binary.ts';
+import { baoBinary } from '../../support/server.ts';
 import { temporaryFolder } from '../../support/cluster.ts';
 import {
   changeSeal,

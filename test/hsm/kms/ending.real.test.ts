@@ -1,3 +1,4 @@
+// Servers: openbao (the free edition of Vault has no HSM seals)
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { beforeAll, it } from 'vitest';

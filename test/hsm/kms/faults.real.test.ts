@@ -1,3 +1,4 @@
+// Servers: openbao (the free edition of Vault has no HSM seals)
 import { execFileSync } from 'node:child_process';
 import { chmod, mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';

@@ -1,3 +1,4 @@
+// Servers: openbao (the free edition of Vault has no HSM seals)
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { expect, it } from 'vitest';

@@ -1,3 +1,4 @@
+// Servers: openbao (the free edition of Vault has no HSM seals)
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';

@@ -1,3 +1,4 @@
+// Servers: openbao (the free edition of Vault has no HSM seals)
 import { createHash } from 'node:crypto';
 import { chmod, readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';

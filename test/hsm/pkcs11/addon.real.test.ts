@@ -1,3 +1,4 @@
+// Servers: none
 import { execFile } from 'node:child_process';
 import { copyFile, mkdtemp, mkdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

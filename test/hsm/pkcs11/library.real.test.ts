@@ -1,3 +1,4 @@
+// Servers: none
 import { beforeAll, describe, expect, it, vi } from 'vitest';
 import { openLibrary, type Pkcs11Library } from '../../../src/hsm/pkcs11/library.ts';
 import type { Session } from '../../../src/hsm/pkcs11/session.ts';

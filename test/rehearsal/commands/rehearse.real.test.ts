@@ -5,7 +5,7 @@ import { promisify } from 'node:util';
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import * as v from 'valibot';
 import { renderYaml } from '../../../src/core/documents/document.ts';
-import { baoBinary } from '../../support/bao-binary.ts';
+import { baoBinary } from '../../support/server.ts';
 import { temporaryFolder } from '../../support/cluster.ts';
 import { at, call } from '../../support/http.ts';
 import { isRunning, processesNaming } from '../../support/processes.ts';

@@ -1,9 +1,9 @@
 import { beforeAll, describe, expect, it } from 'vitest';
-import { FLAVOURS } from '../../support/hand-made.ts';
 import { callPeer } from '../../support/cluster.ts';
 import { startCuttingProxy } from '../../support/cutting-proxy.ts';
 import { mountKv, sharedKv } from '../../support/kv.ts';
 import { errorCode, quorate } from '../../support/quorate.ts';
+import { SERVER } from '../../support/server.ts';
 
 interface Result {
   readonly secrets: readonly { readonly path: string; readonly state: string; readonly owner: string | null }[];
@@ -11,8 +11,8 @@ interface Result {
   readonly examined: number;
 }
 
-describe.each(FLAVOURS)('secrets due on %s', (flavour) => {
-  const shared = sharedKv(flavour);
+describe(`secrets due on ${SERVER}`, () => {
+  const shared = sharedKv();
   const put = async (path: string, custom_metadata?: object): Promise<void> => {
     const { admin } = shared();
     await admin('POST', `secret/data/${path}`, { data: { 'api-key': 'never-read' } });

@@ -3,14 +3,14 @@ import { readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { startCuttingProxy } from '../../support/cutting-proxy.ts';
-import { FLAVOURS } from '../../support/hand-made.ts';
 import { at } from '../../support/http.ts';
 import { sharedKv } from '../../support/kv.ts';
 import { errorCode, quorate, startQuorate } from '../../support/quorate.ts';
+import { SERVER } from '../../support/server.ts';
 import { waitUntil } from '../../support/wait.ts';
 
-describe.each(FLAVOURS)('secrets rotate on %s', (flavour) => {
-  const shared = sharedKv(flavour);
+describe(`secrets rotate on ${SERVER}`, () => {
+  const shared = sharedKv();
   const METADATA = { 'owner': 'payments', 'rotate-every': '90d' };
   const args = (script: string, options: readonly string[] = []): readonly string[] => [
     ...['secrets', 'rotate', 'secret/shop', ...options, '--', 'sh', '-c', script],

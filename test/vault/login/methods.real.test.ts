@@ -6,15 +6,15 @@ import type { Peer, Session } from '../../../src/vault/peer.ts';
 import { sharedCluster, temporaryFolder } from '../../support/cluster.ts';
 import { codeOf } from '../../support/errors.ts';
 import { makeIssuer, startGithub, startService } from '../../support/issuer.ts';
-import { vaultBinary } from '../../support/vault-binary.ts';
+import { SERVER } from '../../support/server.ts';
 import { connectPeer, login, Secret } from '../subject.ts';
 
 const AUDIENCE = 'https://vault.example';
 const CLAIMS = { iss: 'https://issuer.example', aud: AUDIENCE, sub: 'repo:octo/app', repository: 'octo/app' };
 
-describe.each(['openbao', 'vault'] as const)('%s', (flavour) => {
-  describe.skipIf(flavour === 'vault' && vaultBinary() === undefined)('takes a login', () => {
-    const live = sharedCluster({ peers: 1, flavour });
+describe(SERVER, () => {
+  describe('takes a login', () => {
+    const live = sharedCluster({ peers: 1 });
     const issuer = makeIssuer();
     let peer: Peer;
     let root: Session;

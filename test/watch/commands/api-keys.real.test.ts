@@ -11,7 +11,7 @@ import { freePorts } from '../../../src/rehearsal/ports.ts';
 import { BUILD, sharedBench } from '../../support/access.ts';
 import { at } from '../../support/http.ts';
 import { startQuorate } from '../../support/quorate.ts';
-import { vaultBinary } from '../../support/vault-binary.ts';
+import { SERVER } from '../../support/server.ts';
 import { waitUntil } from '../../support/wait.ts';
 import { readTracked } from '../../structure/source-tree.ts';
 import { toldBy } from '../support.ts';
@@ -29,9 +29,9 @@ const BILLING = {
   certificates: [{ mount: 'keys', authority: { 'name': 'Example keys', 'self-signed': '3650d' } }],
 };
 
-describe.each(['openbao', 'vault'] as const)('API keys that expire, on %s', (flavour) => {
-  describe.skipIf(flavour === 'vault' && vaultBinary() === undefined)('with the login of the manual', () => {
-    const shared = sharedBench({ flavour });
+describe(`API keys that expire, on ${SERVER}`, () => {
+  describe('with the login of the manual', () => {
+    const shared = sharedBench();
 
     it('are seen, and nothing else can be done with it', async () => {
       const { access, asRoot, folder, live, write } = await shared();

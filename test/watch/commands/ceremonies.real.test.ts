@@ -3,17 +3,18 @@ import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { peersOf } from '../../support/ceremony.ts';
 import { sharedCluster, temporaryFolder } from '../../support/cluster.ts';
+import { describeOn } from '../../support/only-on.ts';
 import { type Ended, errorCode, quorate, startQuorate } from '../../support/quorate.ts';
 import { ceremonyToken, quorumCeremony } from '../../support/quorum.ts';
 import { planOf } from '../../support/root-token.ts';
 import { prepareRotation, rosterOf } from '../../support/rotation.ts';
-import { vaultBinary } from '../../support/vault-binary.ts';
+import { FLAVOUR, SERVER } from '../../support/server.ts';
 import { waitUntil } from '../../support/wait.ts';
 import { callerOf, startAuditing, type Told, toldBy } from '../support.ts';
 
-describe.each(['openbao', 'vault'] as const)('quorate watch, with ceremonies on %s', (flavour) => {
-  describe.skipIf(flavour === 'vault' && vaultBinary() === undefined)('that are recorded', () => {
-    const shared = sharedCluster({ flavour, peers: 1 });
+describe(`quorate watch, with ceremonies on ${SERVER}`, () => {
+  describe('that are recorded', () => {
+    const shared = sharedCluster({ peers: 1 });
 
     it('is silent about a root token by ceremony, and tells of one that somebody starts by hand', async () => {
       const live = shared();
@@ -37,7 +38,7 @@ describe.each(['openbao', 'vault'] as const)('quorate watch, with ceremonies on 
         folder,
       });
       await root.start();
-      const path = flavour === 'openbao' ? 'sys/generate-root-token/attempt' : 'sys/generate-root/attempt';
+      const path = FLAVOUR === 'openbao' ? 'sys/generate-root-token/attempt' : 'sys/generate-root/attempt';
       await callerOf(live)('PUT', path, { body: {}, token });
       await callerOf(live)('DELETE', path, { token });
       await waitUntil('it tells of the one by hand', () => told.length > 0);
@@ -54,7 +55,7 @@ describe.each(['openbao', 'vault'] as const)('quorate watch, with ceremonies on 
   });
 });
 
-describe.skipIf(vaultBinary() === undefined)('quorate watch, with the log of HashiCorp Vault itself', () => {
+describeOn('vault')('quorate watch, with the log of HashiCorp Vault itself', () => {
   const shared = sharedCluster({ flavour: 'vault', peers: 1 });
 
   it('tells of a rotation that no audit log has, and is silent about a drill by ceremony', async () => {

@@ -6,12 +6,12 @@ import { temporaryFolder } from '../../support/cluster.ts';
 import { at } from '../../support/http.ts';
 import { PASSWORD } from '../../support/password.ts';
 import { errorCode, quorate } from '../../support/quorate.ts';
-import { vaultBinary } from '../../support/vault-binary.ts';
+import { FLAVOUR, SERVER } from '../../support/server.ts';
 import { addUser, auditedServer, briefly, foundIn } from '../support.ts';
 
-describe.each(['openbao', 'vault'] as const)('quorate watch --once, with the log of %s', (flavour) => {
-  describe.skipIf(flavour === 'vault' && vaultBinary() === undefined)('of a real server', () => {
-    const prepared = auditedServer(flavour, ['kv', 'mpc']);
+describe(`quorate watch --once, with the log of ${SERVER}`, () => {
+  describe('of a real server', () => {
+    const prepared = auditedServer(FLAVOUR, ['kv', 'mpc']);
 
     it('is silent about ordinary work', async () => {
       const { live, call, admin: token } = prepared();
@@ -59,19 +59,19 @@ describe.each(['openbao', 'vault'] as const)('quorate watch --once, with the log
 
     it('finds quorum operations', async () => {
       const { live, call, admin: token } = prepared();
-      const path = flavour === 'vault' ? 'sys/generate-root/attempt' : 'sys/generate-root-token/attempt';
+      const path = FLAVOUR === 'vault' ? 'sys/generate-root/attempt' : 'sys/generate-root-token/attempt';
       const found = await foundIn(live, async () => {
         await call('PUT', path, { body: {}, token });
         await call('DELETE', path, { token });
         await call('PUT', 'sys/rotate', { token });
-        if (flavour === 'vault') return;
+        if (FLAVOUR === 'vault') return;
         await call('PUT', 'sys/rotate/root/init', { body: { secret_shares: 3, secret_threshold: 2 }, token });
         await call('DELETE', 'sys/rotate/root/init', { token });
       });
       expect(briefly(found)).toEqual([
         `quorum-operation: generation of a root token: delete ${path}`,
         'quorum-operation: rotation of the keyring: update sys/rotate',
-        ...(flavour === 'vault'
+        ...(FLAVOUR === 'vault'
           ? []
           : ['quorum-operation: rotation of the root key, or drill: delete sys/rotate/root/init']),
       ]);

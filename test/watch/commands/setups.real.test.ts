@@ -3,8 +3,8 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { recordSetup } from '../../../src/ceremony/record/audit/setups.ts';
 import { type LiveCluster, temporaryFolder } from '../../support/cluster.ts';
+import { FLAVOUR, SERVER } from '../../support/server.ts';
 import { sessionAt } from '../../support/session.ts';
-import { vaultBinary } from '../../support/vault-binary.ts';
 import { sharedWallet } from '../../support/wallet.ts';
 import { addUser, auditedServer, briefly, type Call, foundIn, logIn } from '../support.ts';
 
@@ -12,9 +12,9 @@ const PATH = 'sys/policies/acl/quorate-db-app-login';
 /** That no setup by quorate writes, and that something else writes too. */
 const [OTHERS, TWICE] = ['sys/policies/acl/mine', 'sys/policies/acl/quorate-db-web-login'];
 
-describe.each(['openbao', 'vault'] as const)('what a setup leaves word of, on %s', (flavour) => {
-  describe.skipIf(flavour === 'vault' && vaultBinary() === undefined)('with its audit log', () => {
-    const prepared = auditedServer(flavour);
+describe(`what a setup leaves word of, on ${SERVER}`, () => {
+  describe('with its audit log', () => {
+    const prepared = auditedServer(FLAVOUR);
     const folderOf = async ({ cluster }: LiveCluster): Promise<string> => {
       const folder = await temporaryFolder();
       await copyFile(cluster.configFile, join(folder, 'quorate.yaml'));

@@ -8,9 +8,8 @@ import { Secret } from '../../../../src/core/secret.ts';
 import { clusterSession } from '../../../../src/vault/cluster-session.ts';
 import { connectPeer } from '../../../../src/vault/connect.ts';
 import { BUILD, ELSEWHERE, HOME, sharedBench } from '../../../support/access.ts';
-import { baoBinary } from '../../../support/bao-binary.ts';
+import { baoBinary, FLAVOUR, SERVER } from '../../../support/server.ts';
 import { startCuttingProxy } from '../../../support/cutting-proxy.ts';
-import { FLAVOURS } from '../../../support/hand-made.ts';
 import { at } from '../../../support/http.ts';
 import { type Ended, errorCode } from '../../../support/quorate.ts';
 
@@ -33,8 +32,8 @@ interface Listed {
   readonly lastUse: { readonly from: string | null } | null;
 }
 
-describe.each(FLAVOURS)('keys that are client certificates, on %s', (flavour) => {
-  const shared = sharedBench({ flavour });
+describe(`keys that are client certificates, on ${SERVER}`, () => {
+  const shared = sharedBench();
   /** Of somebody who may look after the keys, and nothing else. */
   let keeper: Readonly<Record<string, string>> = {};
 
@@ -77,7 +76,7 @@ describe.each(FLAVOURS)('keys that are client certificates, on %s', (flavour) =>
     expect(await logIn('one.pem', ELSEWHERE)).toBeGreaterThanOrEqual(400);
     expect(await logIn('one.pem', HOME, 'other')).toBeGreaterThanOrEqual(400);
     expect(await keysOf(holder)).toMatchObject([{ state: 'good', networks: [HOME, HERE] }]);
-    if (flavour === 'openbao') {
+    if (FLAVOUR === 'openbao') {
       const log = ['--audit-log', live.cluster.peers[0]?.auditFile ?? ''];
       expect(await keysOf(holder, ...log)).toMatchObject([{ lastUse: { from: HOME } }]);
     }

@@ -6,9 +6,7 @@ import { BUILD, ELSEWHERE, HOME, logInFrom, sharedBench } from '../../../support
 import { startCuttingProxy } from '../../../support/cutting-proxy.ts';
 import { at } from '../../../support/http.ts';
 import { type Ended, errorCode, startQuorate } from '../../../support/quorate.ts';
-import { vaultBinary } from '../../../support/vault-binary.ts';
-
-const flavours = ['openbao', ...(vaultBinary() === undefined ? [] : (['vault'] as const))] as const;
+import { FLAVOUR, SERVER } from '../../../support/server.ts';
 
 interface Listed {
   readonly accessor: string;
@@ -17,8 +15,8 @@ interface Listed {
   readonly lastUse: { readonly from: string | null } | null;
 }
 
-describe.each(flavours)('access key on %s', (flavour) => {
-  const shared = sharedBench({ flavour });
+describe(`access key on ${SERVER}`, () => {
+  const shared = sharedBench();
   /** Of somebody who may look after the keys, and nothing else. */
   let keeper: Readonly<Record<string, string>> = {};
 
@@ -70,7 +68,7 @@ describe.each(flavours)('access key on %s', (flavour) => {
   it('shows who has it, when it was last used and from where, and warns before it expires', async () => {
     const bench = await shared();
     expect(await keysOf('github')).toMatchObject([{ state: 'good', lastUse: null, networks: [`${HOME}/32`] }]);
-    if (flavour === 'openbao') {
+    if (FLAVOUR === 'openbao') {
       const log = ['--audit-log', bench.live.cluster.peers[0]?.auditFile ?? ''];
       const seen = (await listed(...log)).find(({ holder }) => holder === 'github');
       expect(seen?.lastUse?.from).toBe(HOME);

@@ -1,5 +1,6 @@
+// Servers: vault
 import { join } from 'node:path';
-import { beforeAll, describe, expect, it } from 'vitest';
+import { beforeAll, expect, it } from 'vitest';
 import {
   administrate,
   type Apart,
@@ -18,13 +19,13 @@ import { killBetween, restartAsAsked, rotationTo } from '../../../support/apart-
 import { initialisedCluster, type LiveCluster } from '../../../support/cluster.ts';
 import { startCuttingProxy } from '../../../support/cutting-proxy.ts';
 import { lastRecord } from '../../../support/desk.ts';
+import { describeOn } from '../../../support/only-on.ts';
 import { vaultTwo } from '../../../support/other-versions.ts';
 import { quorate } from '../../../support/quorate.ts';
 import { rootAccessors } from '../../../support/quorum.ts';
 import { ticketFor } from '../../../support/tickets.ts';
-import { vaultBinary } from '../../../support/vault-binary.ts';
 
-describe.skipIf(vaultBinary() === undefined)('custodians apart, on HashiCorp Vault', () => {
+describeOn('vault')('custodians apart, on HashiCorp Vault', () => {
   let live: LiveCluster;
   let there: Apart;
 

@@ -13,16 +13,16 @@ import { peersOf } from '../../../support/ceremony.ts';
 import { callPeer, sharedCluster, temporaryFolder } from '../../../support/cluster.ts';
 import { eventsOf } from '../../../support/completion.ts';
 import { madeUpCustodians } from '../../../support/custodians.ts';
-import { FLAVOURS } from '../../../support/hand-made.ts';
 import { at } from '../../../support/http.ts';
 import { ceremonyToken, quorumCeremony } from '../../../support/quorum.ts';
 import { planOf } from '../../../support/root-token.ts';
 import { prepareRotation, restarting, rosterOf, rotationScript } from '../../../support/rotation.ts';
+import { FLAVOUR, SERVER } from '../../../support/server.ts';
 import { capture } from '../../commands/ceremony/context.ts';
 
-describe.each(FLAVOURS)('records of ceremonies and the audit log of %s', (flavour) => {
-  const extra = flavour === 'openbao' ? 'unsafe_allow_api_audit_creation = true' : '';
-  const shared = sharedCluster({ flavour, peers: 1, audit: false, extra });
+describe(`records of ceremonies and the audit log of ${SERVER}`, () => {
+  const extra = FLAVOUR === 'openbao' ? 'unsafe_allow_api_audit_creation = true' : '';
+  const shared = sharedCluster({ peers: 1, audit: false, extra });
   let records = '';
   let log = '';
 
@@ -81,11 +81,11 @@ describe.each(FLAVOURS)('records of ceremonies and the audit log of %s', (flavou
       expect(wrongIn(verification)).toEqual([]);
       const states = (verification.audit?.calls ?? []).map(({ state }) => state);
       expect(states[0]).toBe('found');
-      expect(states.every((state) => state === 'found' || (flavour === 'vault' && state === 'not logged'))).toBe(true);
+      expect(states.every((state) => state === 'found' || (FLAVOUR === 'vault' && state === 'not logged'))).toBe(true);
       expect(said.split('\n').filter((line) => line.length > 80 && line.includes('audit log'))).toEqual([]);
     }
 
-    const base = flavour === 'openbao' ? 'sys/generate-root-token' : 'sys/generate-root';
+    const base = FLAVOUR === 'openbao' ? 'sys/generate-root-token' : 'sys/generate-root';
     const asked = { token: live.rootToken };
     const attempt = await callPeer(cluster, 0, 'PUT', `${base}/attempt`, { ...asked, body: {} });
     const nonce = at(attempt.body, 'data', 'nonce') ?? at(attempt.body, 'nonce');

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { sharedBroker, type TestBroker } from '../../../support/broker.ts';
 import { callPeer } from '../../../support/cluster.ts';
 import { type Credential, credentialOf, revokeLease } from '../../../support/credential.ts';
-import { vaultBinary } from '../../../support/vault-binary.ts';
+import { SERVER } from '../../../support/server.ts';
 import { waitUntil } from '../../../support/wait.ts';
 
 /** What a job leaves running: whenever a session ends, the next one logs in. */
@@ -43,9 +43,9 @@ function startPool({ database }: TestBroker, as: Credential, size: number): { re
 /** Sessions of roles that are gone. */
 const LEFT = 'SELECT count(*)::int AS left FROM pg_stat_activity WHERE usename IS NULL AND usesysid IS NOT NULL';
 
-describe.each(['openbao', 'vault'] as const)('a revocation by %s', (flavour) => {
-  describe.skipIf(flavour === 'vault' && vaultBinary() === undefined)('in PostgreSQL', () => {
-    const shared = sharedBroker({ engine: 'postgresql', flavour });
+describe(`a revocation by ${SERVER}`, () => {
+  describe('in PostgreSQL', () => {
+    const shared = sharedBroker({ engine: 'postgresql' });
 
     it('leaves no session of a pool that logs in all the time', async () => {
       const broker = shared();

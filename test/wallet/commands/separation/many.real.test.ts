@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { atOnce } from '../../../../src/core/at-once.ts';
 import type { Session } from '../../../../src/vault/peer.ts';
-import { baoBinary } from '../../../support/bao-binary.ts';
+import { baoBinary } from '../../../support/server.ts';
 import { sharedCluster, temporaryFolder } from '../../../support/cluster.ts';
 import { at } from '../../../support/http.ts';
 import { type Ended, quorate } from '../../../support/quorate.ts';

@@ -9,14 +9,13 @@ import { beforeAll, expect } from 'vitest';
 import { defined } from '../../../../src/core/defined.ts';
 import { renderRoster } from '../../../../src/ceremony/roster/roster.ts';
 import type { Flavour } from '../../../../src/vault/flavour.ts';
-import { baoBinary } from '../../../support/bao-binary.ts';
+import { baoBinary, serverVariable } from '../../../support/server.ts';
 import { callPeer, sharedCluster, temporaryFolder } from '../../../support/cluster.ts';
 import { rosterOf } from '../../../support/desk.ts';
 import { at } from '../../../support/http.ts';
 import { mountKv } from '../../../support/kv.ts';
 import { PASSWORD, passwordFor } from '../../../support/password.ts';
 import { quorate } from '../../../support/quorate.ts';
-import { vaultBinary } from '../../../support/vault-binary.ts';
 
 /** Two clusters with a node's share each, and what a proof says of them. */
 
@@ -107,7 +106,7 @@ export function twoClusters(south: Flavour = 'openbao') {
   const prove = async (...more: readonly string[]) =>
     run(['separation', 'prove', ...FILES, '--allowed-signers', 'signers', ...more], {
       QUORATE_BAO: await baoBinary(),
-      ...defined({ QUORATE_VAULT: vaultBinary() }),
+      ...(await serverVariable()),
     });
   async function told(...more: readonly string[]): Promise<{ readonly status: number | null; readonly value: Told }> {
     const { status, stdout } = await prove('--format', 'json', ...(more.length === 0 ? ['--without-server'] : more));

@@ -1,16 +1,17 @@
+// Servers: vault
 import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { describe, expect, it } from 'vitest';
+import { expect, it } from 'vitest';
 import type { SeparationExport } from '../../../../src/wallet/separation/model.ts';
 import { at } from '../../../support/http.ts';
+import { describeOn } from '../../../support/only-on.ts';
 import { PASSWORD } from '../../../support/password.ts';
 import { errorCode } from '../../../support/quorate.ts';
-import { vaultBinary } from '../../../support/vault-binary.ts';
 import { ENTRY, NODES, rule, twoClusters } from './two-clusters.ts';
 
 /** Nodes on OpenBao and on HashiCorp Vault, whose free edition has no namespaces. */
 
-describe.skipIf(vaultBinary() === undefined)('a node on HashiCorp Vault', () => {
+describeOn('vault')('a node on HashiCorp Vault', () => {
   // Both are exported whole before the tests begin.
   const both = twoClusters('vault');
   const { ask, exportBoth, logIn, must, policy, run, told, user } = both;

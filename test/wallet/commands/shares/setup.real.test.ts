@@ -5,8 +5,8 @@ import { describe, expect, it } from 'vitest';
 import { defined } from '../../../../src/core/defined.ts';
 import { callPeer, initialisedCluster } from '../../../support/cluster.ts';
 import { at, type HttpReply } from '../../../support/http.ts';
+import { itOn } from '../../../support/only-on.ts';
 import { errorCode } from '../../../support/quorate.ts';
-import { vaultBinary } from '../../../support/vault-binary.ts';
 import { NODES, type NodeName, sharedWallet } from '../../../support/wallet.ts';
 
 const shared = sharedWallet();
@@ -183,7 +183,7 @@ describe('shares setup', () => {
     await shared().describe();
   });
 
-  it.skipIf(vaultBinary() === undefined)('refuses a server that ignores the namespace', async () => {
+  itOn('vault')('refuses a server that ignores the namespace', async () => {
     const { cluster, rootToken } = await initialisedCluster({ peers: 1, flavour: 'vault' });
     await writeFile(join(shared().folder, 'vault.token'), rootToken, { mode: 0o600 });
     const south = {

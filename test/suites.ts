@@ -1,0 +1,33 @@
+import { globSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { isServerName, type ServerName } from './servers.ts';
+
+const ROOT = join(import.meta.dirname, '..');
+
+export const REAL_FILES = globSync('test/**/*.real.test.ts', { cwd: ROOT }).toSorted();
+
+/**
+ * The servers that a file runs on: OpenBao and Vault 2, unless its first line says otherwise, with the reason in
+ * parentheses where it leaves one of them out:
+ *
+ *     // Servers: openbao, vault, vault-1.21
+ *     // Servers: openbao (only OpenBao has KMS plugins)
+ *     // Servers: none
+ */
+export function serversOf(file: string): readonly ServerName[] {
+  const [, list = 'openbao, vault'] = /^\/\/ Servers: ([^(\n]+)/.exec(readFileSync(join(ROOT, file), 'utf8')) ?? [];
+  if (list.trim() === 'none') return [];
+  return list.split(',').map((word) => {
+    const name = word.trim();
+    if (isServerName(name)) return name;
+    throw new Error(`${file} names the unknown server "${name}"`);
+  });
+}
+
+/** Files that need no server run once, together with those for OpenBao. */
+export function filesFor(server: ServerName): string[] {
+  return REAL_FILES.filter((file) => {
+    const servers = serversOf(file);
+    return servers.includes(server) || (server === 'openbao' && servers.length === 0);
+  });
+}

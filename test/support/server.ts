@@ -1,0 +1,37 @@
+import { access } from 'node:fs/promises';
+import { findServer } from '../../src/core/programs/bao.ts';
+import type { Flavour } from '../../src/vault/flavour.ts';
+import { INSTALLED, isServerName, type ServerName } from '../servers.ts';
+
+function selectedServer(): ServerName {
+  const name = process.env['QUORATE_TEST_SERVER'] ?? 'openbao';
+  if (isServerName(name)) return name;
+  throw new Error(`QUORATE_TEST_SERVER is ${name}; use one of ${Object.keys(INSTALLED).join(', ')}`);
+}
+
+/** The server under test. Each vitest project selects one (test/suites.ts). */
+export const SERVER = selectedServer();
+export const FLAVOUR: Flavour = SERVER === 'openbao' ? 'openbao' : 'vault';
+
+async function binaryOf(server: ServerName): Promise<string> {
+  const { flavour, path, variable } = INSTALLED[server];
+  const installed = await access(path).then(
+    () => path,
+    () => undefined,
+  );
+  const lookedUp = flavour === 'openbao' ? 'QUORATE_BAO' : 'QUORATE_VAULT';
+  return findServer(flavour, { PATH: process.env['PATH'], [lookedUp]: process.env[variable] ?? installed });
+}
+
+/** The OpenBao program: QUORATE_BAO, else the one that bin/setup installed, else `bao` on PATH. Throws without one. */
+export const baoBinary = (): Promise<string> => binaryOf('openbao');
+
+/** The program of the server under test, or of the given flavour. Throws without one. */
+export function serverBinary(flavour: Flavour = FLAVOUR): Promise<string> {
+  return binaryOf(flavour === FLAVOUR ? SERVER : flavour);
+}
+
+/** The variable that makes quorate use the program of the server under test. */
+export async function serverVariable(): Promise<Readonly<Record<string, string>>> {
+  return { [FLAVOUR === 'openbao' ? 'QUORATE_BAO' : 'QUORATE_VAULT']: await serverBinary() };
+}
