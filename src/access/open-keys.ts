@@ -1,5 +1,6 @@
 import { isQuorateError } from '../core/errors.ts';
 import type { ClusterSession } from '../vault/peer.ts';
+import { serverCli } from '../vault/server-cli.ts';
 import { openCertificates } from './certificate-keys.ts';
 import { FIRST, issueKeyOnce } from './key-once.ts';
 import { endKey, issueKey, listKeys, readRole, type RoleAt, waitForPeers } from './keys.ts';
@@ -66,6 +67,6 @@ export async function openSecretIds(session: ClusterSession, at: RoleAt): Promis
       return `approle,${mount}role-id=${role.roleId ?? ''},${wrapped ? 'wrapped-secret-id-file' : 'secret-id-file'}=${file}`;
     },
     limit: (wanted) =>
-      `auth/${at.mount} allows no more. To change that: bao auth tune -max-lease-ttl=${wanted}s ${at.mount}/`,
+      `auth/${at.mount} allows no more. To change that: ${serverCli()} auth tune -max-lease-ttl=${wanted}s ${at.mount}/`,
   };
 }

@@ -146,7 +146,7 @@ const neverLocked = (mount: string): Resource =>
 const rulesOf = ({ allow }: AccessRole): readonly PolicyRule[] =>
   Object.entries(allow).map(([path, can]) => [path, ...can] as const);
 
-/** Vault 1.14.0 gives whoever names an end a certificate that lasts until then, past the ttl of the role. */
+/** On Vault (1.14.0 to 2.0.1) a request with `not_after` gets a certificate that outlives the role's TTL. */
 const lifetimeParameters = (setup: AccessSetup): ReadonlyMap<string, string> =>
   new Map([
     ...certificateRoles(setup).map((role) => [signPath(setup, role), 'not_after'] as const),

@@ -57,10 +57,6 @@ const accessSchema = v.pipe(
       v.optional(v.array(role), []),
       v.check((roles) => unique(roles.map((one) => one.name)), 'two roles have the same name'),
       v.check((roles) => agreeOnMounts(roles), 'two roles at one mount differ in method or issuer'),
-      v.check(
-        (roles) => roles.every((one) => one.method !== 'jwt' || one['logins-per-minute'] === undefined),
-        'logins-per-minute is for approle and cert only: servers crash on a rate limit for a role of the jwt method',
-      ),
     ),
     /** Writes there must say which version they replace. */
     'check-and-set': v.optional(

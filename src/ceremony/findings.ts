@@ -21,7 +21,11 @@ export async function recordFindings(
   findings: readonly Finding[],
   accepted: ReadonlyMap<string, string>,
 ): Promise<readonly Finding[]> {
-  for (const { code, ok, finding, mend } of findings) {
+  for (const { code, ok, finding, mend, notice: isNotice } of findings) {
+    if (isNotice === true) {
+      await recorder.append({ event: 'note', text: finding });
+      continue;
+    }
     const reason = ok ? undefined : accepted.get(code);
     await recorder.append({
       event: 'check',
@@ -70,6 +74,8 @@ export interface Finding {
   readonly ok: boolean;
   readonly finding: string;
   readonly mend?: string;
+  /** It stops nothing and proves nothing: people must know it before they begin. */
+  readonly notice?: true;
   /** A code that says more than `preflight-failed`, where it is what stops the ceremony; others follow from it. */
   readonly error?: ErrorCode;
 }
@@ -82,6 +88,8 @@ export const passed = (code: string, finding: string): Finding => ({
   ok: true,
   finding: finding.slice(0, LONGEST),
 });
+
+export const notice = (code: string, finding: string): Finding => ({ ...passed(code, finding), notice: true });
 
 export const failed = (code: string, finding: string, mend: string): Finding => ({
   code,

@@ -1,6 +1,6 @@
 import type { Policy } from '../config/config.ts';
 import { clockSkew, type PeerSurvey, surveyCluster } from './survey.ts';
-import { failed, type Finding, passed } from './findings.ts';
+import { failed, type Finding, notice, passed } from './findings.ts';
 import type { Session } from '../vault/peer.ts';
 import type { PreflightRun } from './kind.ts';
 import { electedPeer, unsealedFollower } from './leadership.ts';
@@ -32,6 +32,12 @@ export function sameVersion(surveys: readonly PeerSurvey[]): Finding[] {
     surveys.flatMap(({ seal }) => (seal === undefined ? [] : [`${seal.flavour} ${seal.version}`])),
   );
   if (versions.size === 0) return [];
+  const hidden = surveys.filter(({ seal }) => seal?.version === '');
+  if (hidden.length > 0) {
+    const names = hidden.map(({ peer }) => peer.name).join(', ');
+    const compared = sameVersion(surveys.filter((one) => !hidden.includes(one))).filter(({ ok }) => !ok);
+    return [...compared, notice('version', `Not checked whether all peers run one version: it is hidden on ${names}.`)];
+  }
   const list = [...versions].sort().join(', ');
   return versions.size === 1
     ? [passed('version', `one version: ${list}`)]
@@ -41,9 +47,17 @@ export function sameVersion(surveys: readonly PeerSurvey[]): Finding[] {
 /** The peers' clocks agree with this machine's, and so with each other. */
 export function clocksAgree(surveys: readonly PeerSurvey[], policy: Policy): Finding[] {
   const limit = policy['largest-clock-skew-seconds'] * 1000;
-  const skews = surveys.flatMap(({ peer, health }) =>
-    health === undefined ? [] : [{ name: peer.name, skew: clockSkew(health) }],
-  );
+  const silent = surveys.filter(({ health }) => health !== undefined && health.serverTime === undefined);
+  if (silent.length > 0) {
+    const names = silent.map(({ peer }) => peer.name).join(', ');
+    return [
+      failed('clock', `the time is not reported by ${names}`, 'Compare the clocks by hand, then --accept clock.'),
+    ];
+  }
+  const skews = surveys.flatMap(({ peer, health }) => {
+    const skew = clockSkew(health);
+    return skew === undefined ? [] : [{ name: peer.name, skew }];
+  });
   const off = skews.filter(({ skew }) => Math.abs(skew) > limit);
   if (skews.length === 0) return [];
   if (off.length === 0) return [passed('clock', `clocks agree within ${limit / 1000} s`)];

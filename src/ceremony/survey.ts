@@ -35,7 +35,11 @@ export const isOpen = ({ state }: Pick<PeerSurvey, 'state'>): boolean => state =
 /** Whether unsealed peers know of no leader, as during an election: then the cluster takes no writes, and no logins. */
 export function isLeaderless(surveys: readonly PeerSurvey[]): boolean {
   const open = surveys.filter(isOpen);
-  return open.length > 0 && open.every(({ state, leader }) => state !== 'active' && !leader?.leaderAddress);
+  if (open.length === 0 || open.some(({ state, leader }) => state === 'active' || leader?.leaderAddress)) return false;
+  // With `redact_addresses` no standby names the active node. Its heartbeat lags by seconds, so it counts only where
+  // the active node may be a peer that was not asked.
+  const sawAll = surveys.length > 1 && surveys.every(({ state }) => state !== 'unreachable');
+  return sawAll || !open.some(({ health }) => health?.reachesLeader === true);
 }
 
 /** `surveyPeers` for one peer. @throws QuorateError `cancelled` only. */
@@ -70,7 +74,8 @@ export async function sealOf(peer: Peer, options: CallOptions = {}): Promise<Sea
 }
 
 /** The server's clock less the local one, in whole milliseconds; the server tells whole seconds, so under 1000 is agreement. */
-export function clockSkew(health: Health): number {
+export function clockSkew(health: Health | undefined): number | undefined {
+  if (health?.serverTime === undefined) return undefined;
   // The local time is the middle between question and answer, which need not be a whole millisecond.
   const ahead = health.serverTime - Math.round(health.localTime);
   // serverTime was cut down to a whole second: the true value lies up to 999 ms later.

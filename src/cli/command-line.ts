@@ -7,6 +7,7 @@ import { createContext, type Streams } from './context.ts';
 import { version } from '../core/build.ts';
 import { EXIT, QuorateError } from '../core/errors.ts';
 import type { Format } from './terminal/terminal.ts';
+import { resetServerCli } from '../vault/server-cli.ts';
 
 /** `-help` is how the servers' own CLIs are asked. */
 const HELP = new Set(['--help', '-h', '-help']);
@@ -20,6 +21,7 @@ export async function runCommandLine(
   argv: readonly string[],
   streams: Streams,
 ): Promise<number> {
+  resetServerCli(streams.env);
   const end = argv.indexOf('--');
   const own = end === -1 ? argv : argv.slice(0, end);
   // What follows -- is another program, with its arguments.

@@ -9,6 +9,7 @@ import { isSameAddress } from '../vault/address.ts';
 import { addressFromEnvironment, limitsFrom, readVariable, settingsFor } from '../vault/environment.ts';
 import type { PeerSettings } from '../vault/settings.ts';
 import type { Peer } from '../vault/peer.ts';
+import { cliVariable } from '../vault/server-cli.ts';
 
 /** The limits where no `quorate.yaml` sets others; the same as the defaults of its schema (a test compares them). */
 export const DEFAULT_POLICY: Policy = {
@@ -96,7 +97,7 @@ async function chosenCluster(
   }
   if (surrounding === undefined || (choice.cluster ?? SINGLE) !== SINGLE) {
     throw new QuorateError('cluster-unknown', 'no cluster is named, and there is no quorate.yaml here', {
-      hint: 'Write a quorate.yaml, name one with --config, or give --address or BAO_ADDR.',
+      hint: `Write a quorate.yaml, name one with --config, or give --address or ${cliVariable('ADDR')}.`,
     });
   }
   const settings = { ...settingsFor(surrounding.address, env), ...flags(choice, cwd) };

@@ -4,6 +4,7 @@ import type { CallOptions } from '../vault/peer.ts';
 import { isAccountRefused } from './refused.ts';
 import { type Caller, refusal } from './caller.ts';
 import { keysIn, type Members, payloadOf } from '../vault/responses.ts';
+import { serverCli } from '../vault/server-cli.ts';
 import { isNoEngine, noEngine } from './missing.ts';
 import { findAuthority, type FoundTarget, parseConnection } from './target.ts';
 
@@ -36,7 +37,7 @@ export async function readConnection(
   if (isNoEngine(reply)) throw noEngine(mount);
   if (reply.status === 404) {
     throw new QuorateError('server-error', `the server has no connection ${name} at ${mount}`, {
-      hint: `bao list ${mount}/config lists the existing ones. Use --mount for another mount.`,
+      hint: `${serverCli()} list ${mount}/config lists the existing ones. Use --mount for another mount.`,
     });
   }
   if (reply.status !== 200) throw refusal(`GET ${path}`, reply);
@@ -78,7 +79,7 @@ function placeOf(settings: Members): FoundTarget | { readonly target: undefined;
 export function hidePasswords({ mount, name, target, settings }: Connection): string | undefined {
   const { password_authentication: how } = (settings['connection_details'] ?? {}) as Members;
   if (target?.engine !== 'postgresql' || how === 'scram-sha-256') return undefined;
-  return `bao write ${mount}/config/${name} password_authentication=scram-sha-256`;
+  return `${serverCli()} write ${mount}/config/${name} password_authentication=scram-sha-256`;
 }
 
 /** A role of the connection: the first that it names, else one that the server lists. Undefined where there is none to see. */

@@ -3,6 +3,7 @@ import { isUnknownToken } from '../vault/refusal.ts';
 import type { CallOptions, Reply } from '../vault/peer.ts';
 import type { Caller } from './caller.ts';
 import { keysIn, payloadOf } from '../vault/responses.ts';
+import { serverCli } from '../vault/server-cli.ts';
 
 /**
  * Why the server gave no credential, where its own words do not say it: the mount is another engine's, no policy of the
@@ -77,7 +78,7 @@ export function isNoEngine({ status, errors }: Reply): boolean {
 
 export function noEngine(mount: string): QuorateError {
   return new QuorateError('server-error', `the server has no database engine at ${mount}`, {
-    hint: 'Give another path with --mount: bao secrets list shows them. Or is it in another namespace?',
+    hint: `Give another path with --mount: ${serverCli()} secrets list shows them. Or is it in another namespace?`,
   });
 }
 
@@ -93,7 +94,7 @@ export async function missingRole(
     caller.request(method, `${mount}/${path}`, undefined, { signal }).catch(() => undefined);
   if ((await ask('GET', `static-roles/${role}`))?.status === 200) {
     return new QuorateError('server-error', `${role} is a static role, whose database user is permanent`, {
-      hint: `quorate needs a dynamic role. To read the password of this one: bao read ${mount}/static-creds/${role}`,
+      hint: `quorate needs a dynamic role. To read the password of this one: ${serverCli()} read ${mount}/static-creds/${role}`,
     });
   }
   const names = keysIn(await ask('LIST', 'roles')).slice(0, 10);

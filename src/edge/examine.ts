@@ -8,6 +8,7 @@ import { parseAddress } from '../vault/address.ts';
 import { parseEntry } from '../vault/audit-entry.ts';
 import type { Method, Peer, Reply, Session } from '../vault/peer.ts';
 import { payloadOf, readAuth } from '../vault/responses.ts';
+import { serverCli } from '../vault/server-cli.ts';
 import { type Edge, endpoint } from './edge.ts';
 import { EXEMPT_PATHS, quotaWrites } from './quotas.ts';
 import { greets, reach } from './reach.ts';
@@ -233,7 +234,7 @@ async function networksAndLimits(
     for (const path of [quota, role]) {
       const reply = await send('DELETE', path).catch(() => undefined);
       if (reply === undefined || reply.status >= 300) {
-        findings.push(warning('remains', `${path} may still be there`, `bao delete ${path}`));
+        findings.push(warning('remains', `${path} may still be there`, `${serverCli()} delete ${path}`));
       }
     }
   }

@@ -27,8 +27,7 @@ export class LastingLogin implements Asker {
   async request(...call: Parameters<Session['request']>): Promise<Reply> {
     const { session } = this.#login;
     const reply = await session.request(...call);
-    const isEnded = isUnknownToken(reply) && !reply.errors.some((line) => line.includes('preflight'));
-    if (!isEnded || !this.#login.own) return reply;
+    if (!isUnknownToken(reply) || !this.#login.own) return reply;
     if (this.#login.session === session) this.#login = await this.#again();
     return this.#login.session.request(...call);
   }

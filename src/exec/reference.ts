@@ -1,4 +1,5 @@
 import { QuorateError } from '../core/errors.ts';
+import { serverCli } from '../vault/server-cli.ts';
 
 /** A value of a KV store. */
 export interface Reference {
@@ -52,7 +53,7 @@ export function parseWish(text: string, option = '--kv'): Wish {
   const [, path = '', field, name] = /^([^#]+)(?:#(.+?)(?:=([^=]*))?)?$/.exec(text) ?? [];
   if (isPath(path) && (name === undefined || VARIABLE.test(name))) return { path, field, name };
   throw new QuorateError('usage', `${option} takes PATH#FIELD=NAME, such as secret/app#password=DB_PASSWORD`, {
-    hint: 'PATH begins with the mount, as with bao kv get. Without =NAME the variable has the name of the field.',
+    hint: `PATH begins with the mount, as with ${serverCli()} kv get. Without =NAME the variable has the name of the field.`,
   });
 }
 

@@ -37,6 +37,8 @@ export interface AuditEntry {
   readonly request: AuditRequest;
   readonly response?: { readonly data?: Readonly<Record<string, unknown>> | null } | null;
   readonly error?: string;
+  /** Not from the server: added by `quorate watch` to a share in a Vault 2 log (`OperationTracker`). */
+  readonly operationStart?: readonly string[];
 }
 
 /** One line of a log, with or without its line feed; undefined where it is no entry of an audit device. */
@@ -53,7 +55,7 @@ export function parseEntry(line: Buffer): AuditEntry | undefined {
 /** By hand, as a schema takes half as long again as the parser does, and logs have many million lines. */
 function isEntry(entry: unknown): entry is AuditEntry {
   if (!isRecord(entry) || (entry['type'] !== 'request' && entry['type'] !== 'response')) return false;
-  const { time, auth, request, response, error } = entry;
+  const { time, auth, request, response, error, operationStart } = entry;
   return (
     typeof time === 'string' &&
     isRecord(request) &&
@@ -70,7 +72,8 @@ function isEntry(entry: unknown): entry is AuditEntry {
       (areTexts(auth, ['accessor', 'display_name', 'entity_id']) &&
         isOptional(auth['metadata']) &&
         (auth['policies'] == null || isListOfTexts(auth['policies'])))) &&
-    (error === undefined || typeof error === 'string')
+    (error === undefined || typeof error === 'string') &&
+    (operationStart === undefined || isListOfTexts(operationStart))
   );
 }
 

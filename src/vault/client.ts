@@ -7,6 +7,7 @@ import { QuorateError } from '../core/errors.ts';
 import { IDEMPOTENCY_HEADER } from './idempotency-key.ts';
 import { encodePath, encodeQuery, encodeSegment } from './paths.ts';
 import type { CallOptions, Method, Reply, UploadSource } from './peer.ts';
+import { noteToken } from './server-cli.ts';
 import type { Secret } from '../core/secret.ts';
 import type { PeerSettings } from './settings.ts';
 import { Transport, type TransportReply, type TransportRequest } from './transport.ts';
@@ -20,8 +21,6 @@ export interface Call extends CallOptions {
   readonly body?: unknown;
   readonly token?: Secret | undefined;
   readonly namespace?: string | undefined;
-  /** Given the reply's bytes before they are parsed and wiped. */
-  readonly onRaw?: (bytes: Uint8Array) => void;
   /** As `TransportRequest` has it. */
   readonly sink?: (chunk: Uint8Array) => Promise<void>;
   readonly source?: UploadSource;
@@ -206,7 +205,10 @@ function retryAfter({ headers }: TransportReply): number {
 function headersOf(call: Call): Record<string, string> {
   const headers: Record<string, string> = { 'X-Vault-Request': 'true', 'User-Agent': 'quorate' };
   if (isWrite(call)) headers[IDEMPOTENCY_HEADER] = call.idempotencyKey ?? randomUUID();
-  if (call.token !== undefined) headers['X-Vault-Token'] = call.token.exposeText();
+  if (call.token !== undefined) {
+    headers['X-Vault-Token'] = call.token.exposeText();
+    noteToken(headers['X-Vault-Token']);
+  }
   if (call.namespace !== undefined && call.namespace !== '') headers['X-Vault-Namespace'] = call.namespace;
   if (call.progress?.index !== undefined) headers['X-Vault-Index'] = call.progress.index;
   if (call.wrapTtl !== undefined) headers['X-Vault-Wrap-TTL'] = `${call.wrapTtl}s`;

@@ -5,6 +5,7 @@ import type { CallOptions, InitReply, InitRequest, Peer, SealStatus } from './pe
 import { payloadOf, readHealth, readInit, readLeader, readSealStatus } from './responses.ts';
 import { Secret } from '../core/secret.ts';
 import { refusal } from './refusal.ts';
+import { noteFlavour } from './server-cli.ts';
 import { openSession, success } from './session.ts';
 import type { PeerSettings } from './settings.ts';
 
@@ -32,6 +33,7 @@ export function connectPeer(settings: PeerSettings): Peer {
     }
     success(name, 'GET', 'sys/seal-status', reply);
     known ??= await identify(client, reply, options);
+    noteFlavour(known.flavour);
     return readSealStatus(name, reply.body, known.flavour);
   };
 

@@ -1,6 +1,7 @@
 import { existsSync, statSync } from 'node:fs';
 import { defined } from '../core/defined.ts';
 import { parseAddress } from './address.ts';
+import { cliVariable } from './server-cli.ts';
 import { QuorateError } from '../core/errors.ts';
 import { contentError } from '../core/files/file-faults.ts';
 import { contentGivenAsPath } from '../core/secret-shapes.ts';
@@ -22,7 +23,7 @@ const YES = new Set(['1', 't', 'T', 'TRUE', 'true', 'True']);
 const NO = new Set(['', '0', 'f', 'F', 'FALSE', 'false', 'False']);
 
 /**
- * The value of `BAO_name`, else of `VAULT_name`. A BAO_ variable that is there wins even when it is empty
+ * The value of 'BAO_name', else of `VAULT_name`. A BAO_ variable that is there wins even when it is empty
  * (as in OpenBao's own command line); an empty value counts as none.
  */
 export function readVariable(env: Environment, name: string): string | undefined {
@@ -86,7 +87,7 @@ export function variablesFor(settings: PeerSettings, address: string): ReadonlyM
   const { ca, authorities, pin, serverName, clientCertificate, clientKey, namespace } = settings;
   if (pin !== undefined && ca === undefined && authorities === undefined) {
     throw new QuorateError('usage', 'other programs cannot check a pinned certificate, as quorate does', {
-      hint: 'Name the authority that issued it: ca in quorate.yaml, --ca or BAO_CACERT.',
+      hint: `Name the authority that issued it: ca in quorate.yaml, --ca or ${cliVariable('CACERT')}.`,
     });
   }
   const isFolder = ca !== undefined && existsSync(ca) && statSync(ca).isDirectory();
@@ -137,7 +138,7 @@ function refuseUnverified(env: Environment): void {
   if (NO.has(text)) return;
   if (YES.has(text)) {
     throw new QuorateError('environment-hostile', 'BAO_SKIP_VERIFY or VAULT_SKIP_VERIFY turns TLS verification off', {
-      hint: 'Unset it, and name the CA (BAO_CACERT) or pin the peer’s certificate in quorate.yaml.',
+      hint: `Unset it, and name the CA (${cliVariable('CACERT')}) or pin the peer’s certificate in quorate.yaml.`,
     });
   }
   throw new QuorateError('usage', 'BAO_SKIP_VERIFY or VAULT_SKIP_VERIFY is neither true nor false');

@@ -1,4 +1,7 @@
 import { QuorateError } from '../core/errors.ts';
+import { looksSecret } from '../core/secret-shapes.ts';
+
+const LABEL = /^[^\p{C}\p{Zl}\p{Zp}]{1,200}$/u;
 
 /**
  * The members of a parsed answer, each taken as what it must be. Written by hand, where everything else has schemas:
@@ -26,6 +29,34 @@ export class Fields {
     return this.#has(key) ? this.text(key) || undefined : undefined;
   }
 
+  /*
+   * The next four read informational fields, which a listener may redact and a proxy may alter. A value that is missing,
+   * empty or odd is undefined, and is never a reason to refuse the answer.
+   */
+
+  /** A short text that can be shown and recorded. */
+  label(key: string, shape = LABEL): string | undefined {
+    const value = this.#record[key];
+    return isText(value) && shape.test(value) && !looksSecret(value) ? value : undefined;
+  }
+
+  /** An RFC 3339 time, as the server wrote it. */
+  timestamp(key: string): string | undefined {
+    const value = this.label(key, /^\d{4}-\d\d-\d\dT[\d:.+Z-]{9,30}$/);
+    return Number.isNaN(Date.parse(value ?? '')) ? undefined : value;
+  }
+
+  /** A whole number from 1. */
+  measure(key: string): number | undefined {
+    const value = this.#record[key];
+    return Number.isSafeInteger(value) && Number(value) > 0 ? Number(value) : undefined;
+  }
+
+  claim(key: string): boolean | undefined {
+    const value = this.#record[key];
+    return typeof value === 'boolean' ? value : undefined;
+  }
+
   flag(key: string): boolean {
     return this.#take(key, (value) => typeof value === 'boolean', false);
   }
@@ -37,10 +68,6 @@ export class Fields {
   /** A whole number from 0. */
   count(key: string): number {
     return this.#take(key, (value): value is number => Number.isSafeInteger(value) && Number(value) >= 0, 0);
-  }
-
-  countIfAny(key: string): number | undefined {
-    return this.#has(key) ? this.count(key) : undefined;
   }
 
   texts(key: string): readonly string[] {

@@ -1,10 +1,10 @@
 import { QuorateError } from '../core/errors.ts';
-import { isRecord } from './fields.ts';
+import { Fields, isRecord } from './fields.ts';
 
 /** The two servers that share Vault's API. */
 export type Flavour = 'openbao' | 'vault';
 
-const FLAVOUR_NAMES: Record<Flavour, string> = { openbao: 'OpenBao', vault: 'HashiCorp Vault' };
+export const FLAVOUR_NAMES: Record<Flavour, string> = { openbao: 'OpenBao', vault: 'HashiCorp Vault' };
 
 /** Which server a peer runs. */
 export interface Server {
@@ -17,7 +17,7 @@ export interface Server {
 
 /**
  * Which path serves which purpose, on OpenBao from the named 2.x release on; earlier ones have Vault's (read in their
- * source). OpenBao 2.7.2 answers 405 to the legacy paths unless its listener re-enables them; Vault 1.14.0 has none of
+ * source). OpenBao 2.7.2 answers 405 to the legacy paths unless its listener re-enables them; Vault has none of
  * OpenBao's (both observed).
  */
 const ENDPOINTS = {
@@ -31,7 +31,7 @@ const ENDPOINTS = {
 export type Purpose = keyof typeof ENDPOINTS;
 
 /** OpenBao's first release with namespaces; with a seal of their own they came later. */
-const NAMESPACES = 3;
+const NAMESPACES = '2.3';
 
 /**
  * The path that serves `purpose` on that server, without `/v1/`.
@@ -39,7 +39,7 @@ const NAMESPACES = 3;
  */
 export function endpointFor({ flavour, version }: Pick<Server, 'flavour' | 'version'>, purpose: Purpose): string {
   const { openbao, since, vault } = ENDPOINTS[purpose];
-  const path = flavour === 'openbao' && minorOf(version) >= since ? openbao : vault;
+  const path = flavour === 'openbao' && !isOlderThan(version, `2.${since}`) ? openbao : vault;
   if (path !== undefined) return path;
   const server = `${FLAVOUR_NAMES[flavour]} ${version}`.trimEnd();
   throw new QuorateError('server-unsupported', `${server} has no namespaces with a seal of their own`, {
@@ -47,10 +47,15 @@ export function endpointFor({ flavour, version }: Pick<Server, 'flavour' | 'vers
   });
 }
 
-/** Of OpenBao 2.x; a later major release has all that there is. */
-function minorOf(version: string): number {
-  const [major = 0, minor = 0] = version.split('.').map((part) => Number.parseInt(part, 10));
-  return major > 2 ? Infinity : minor;
+/** Whether a result of `endpointFor` is one of Vault's paths for operations that take shares. */
+export const isLegacyEndpoint = (path: string): boolean =>
+  /^sys\/(?:rekey|rekey-recovery-key|generate-root)$/.test(path);
+
+/** Whether `version` is before `release`, such as `1.21`. A version that is hidden or not understood counts as current. */
+export function isOlderThan(version: string, release: string): boolean {
+  const parts = (text: string): number[] => text.split('.', 2).map((part) => Number.parseInt(part, 10));
+  const [[major = NaN, minor = NaN], [releaseMajor = 0, releaseMinor = 0]] = [parts(version), parts(release)];
+  return major < releaseMajor || (major === releaseMajor && minor < releaseMinor);
 }
 
 type Answer = Readonly<Record<string, unknown>>;
@@ -58,27 +63,24 @@ type Answer = Readonly<Record<string, unknown>>;
 /**
  * Tells which server it is by its `sys/seal-status`, which every one answers, sealed or not. OpenBao has `commit_date`
  * from 2.6 on; before, it has `build_date`, as Vault does, and versions from 2.0 on, as Vault has them since 2026. Those
- * are told apart by their `sys/health`: Vault says there since 1.16 whether it is `enterprise`, OpenBao never did.
+ * are told apart by their `sys/health`, in which Vault has fields since 1.16 that OpenBao never had.
  * @param health undefined where nobody has asked yet.
  * @returns undefined where it takes the health to tell.
- * @throws QuorateError `server-response` when it is neither.
  */
 export function identifyServer(sealStatus: Answer, health?: Answer): Server | undefined {
-  const { version } = sealStatus;
-  if (typeof version !== 'string') {
-    throw new QuorateError('server-response', 'the server does not say which version it runs', {
-      hint: 'Is the address that of an OpenBao or HashiCorp Vault server?',
-    });
-  }
+  const version = new Fields(sealStatus).label('version') ?? '';
   if (typeof sealStatus['commit_date'] === 'string') return openbao(version);
   const vault: Server = { flavour: 'vault', version, hasNamespaces: /\+(?:ent|prem)/.test(version) };
   if (version.startsWith('1.') || version.startsWith('0.')) return vault;
   if (!isRecord(health)) return undefined;
-  const { enterprise } = health;
-  if (typeof enterprise === 'boolean') return { ...vault, hasNamespaces: enterprise };
-  return version === '' ? vault : openbao(version);
+  if (VAULT_HEALTH_FIELDS.some((field) => field in health)) {
+    return { ...vault, hasNamespaces: vault.hasNamespaces || health['enterprise'] === true };
+  }
+  return version === '' && 'build_date' in sealStatus ? vault : openbao(version);
 }
 
+const VAULT_HEALTH_FIELDS = ['enterprise', 'echo_duration_ms', 'clock_skew_ms'];
+
 function openbao(version: string): Server {
-  return { flavour: 'openbao', version, hasNamespaces: minorOf(version) >= NAMESPACES };
+  return { flavour: 'openbao', version, hasNamespaces: !isOlderThan(version, NAMESPACES) };
 }

@@ -3,6 +3,7 @@ import { isRecord } from './fields.ts';
 import type { CallOptions } from './peer.ts';
 import { refusal } from './refusal.ts';
 import { dataOf } from './responses.ts';
+import { serverCli } from './server-cli.ts';
 import type { Asker } from './versioned.ts';
 
 /** A KV store: the mount of a secrets engine. */
@@ -26,7 +27,7 @@ export async function findStore(asker: Asker, path: string, options: CallOptions
   const data = dataOf(reply.body);
   if (reply.errors.some((line) => PREFLIGHT.test(line))) {
     throw new QuorateError('denied', `no policy of this login allows it to read ${path}, or no KV store is there`, {
-      hint: 'The path begins with the mount, as with bao kv get. bao secrets list shows the mounts.',
+      hint: `The path begins with the mount, as with ${serverCli()} kv get. ${serverCli()} secrets list shows the mounts.`,
     });
   }
   if (reply.status !== 200 || !isRecord(data) || typeof data['path'] !== 'string') {

@@ -24,6 +24,8 @@ export interface CallOptions {
   readonly idempotencyKey?: string;
   /** Called right before the first byte goes out: without it, the server has not seen the request. */
   readonly onSent?: () => void;
+  /** Given the reply's bytes before they are parsed and wiped. */
+  readonly onRaw?: (bytes: Uint8Array) => void;
   /** Whether a rate limit's refusal is the answer, in place of asking again until the time is up. */
   readonly impatient?: boolean;
   /** What was written before: a peer that has not followed so far is asked again for a while. This write is added. */
@@ -38,6 +40,7 @@ export interface Progress {
 /** `sys/seal-status`, which an unsealed, a sealed and an uninitialised server all answer without a token. */
 export interface SealStatus {
   readonly flavour: Flavour;
+  /** Empty where the listener hides it. */
   readonly version: string;
   /** `shamir`, or the name of the auto-unseal seal. */
   readonly type: string;
@@ -64,15 +67,18 @@ export interface Health {
   readonly sealed: boolean;
   readonly standby: boolean;
   /** The server's clock, milliseconds since 1970 UTC (whole seconds), and the local clock at half of the round trip. */
-  readonly serverTime: number;
+  readonly serverTime?: number;
   readonly localTime: number;
+  /** Vault only: its edition, and whether a standby has heard from the active node lately. */
+  readonly enterprise?: boolean;
+  readonly reachesLeader?: boolean;
 }
 
 export interface Leader {
   readonly haEnabled: boolean;
   /** It leads, and serves as the leader. A single server without high availability does whenever it is unsealed. */
   readonly isSelf: boolean;
-  /** Absent while there is no leader. */
+  /** Absent while there is no leader, and where the listener hides it (`redact_addresses`). */
   readonly leaderAddress?: string;
   /** When this peer became active (RFC 3339); a new value is a new leadership. Absent on standbys. */
   readonly activeTime?: string;

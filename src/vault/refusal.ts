@@ -4,11 +4,14 @@ import type { Reply } from './peer.ts';
 type Refusal = Pick<Reply, 'status' | 'errors'>;
 
 /**
- * Whether a denial means that the server does not know the token, so that it has ended. A token that lives and has no
- * policy for the call is denied too, with more words (OpenBao 2.7.2, Vault 1.14.0).
+ * Whether a denial means that the server does not know the token, so that it has ended. OpenBao and Vault 1.14 then say
+ * `permission denied` alone; Vault 1.21 and 2.0 add `invalid token`. A live token without a policy for the call gets
+ * `1 error occurred`, or from the lookup of a mount a failed `preflight capability check`.
  */
 export const isUnknownToken = ({ status, errors }: Refusal): boolean =>
-  status === 403 && !errors.some((line) => line.includes('error occurred'));
+  status === 403 &&
+  (errors.some((line) => line.includes('invalid token')) ||
+    !errors.some((line) => /errors? occurred|preflight/.test(line)));
 
 /**
  * A standby that knows nobody to pass a request on to, as in an election: nothing was done. OpenBao 2.7.2 and Vault 1.14.0

@@ -3,6 +3,8 @@ import { Fields, isRecord } from './fields.ts';
 import type { Flavour } from './flavour.ts';
 import type { Health, Leader, SealStatus } from './peer.ts';
 
+const UUID = /^[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}$/i;
+
 /** The members of an answer, or of a part of it, of whose values nothing is known. */
 export type Members = Readonly<Record<string, unknown>>;
 
@@ -36,10 +38,10 @@ export function keysIn(reply: { readonly body: unknown } | undefined): readonly 
 /** @throws QuorateError `server-response`. */
 export function readSealStatus(name: string, body: unknown, flavour: Flavour): SealStatus {
   const it = new Fields(dataOf(body));
-  const clusterName = it.textIfAny('cluster_name');
-  const clusterId = it.textIfAny('cluster_id');
+  const clusterName = it.label('cluster_name');
+  const clusterId = it.label('cluster_id', UUID);
   const status = {
-    version: it.text('version'),
+    version: it.label('version') ?? '',
     type: it.text('type'),
     initialised: it.flag('initialized'),
     sealed: it.flag('sealed'),
@@ -49,7 +51,7 @@ export function readSealStatus(name: string, body: unknown, flavour: Flavour): S
     nonce: it.text('nonce'),
     migration: it.flagIfAny('migration'),
     recoverySeal: it.flagIfAny('recovery_seal'),
-    storageType: it.textIfAny('storage_type') ?? '',
+    storageType: it.label('storage_type', /^[a-z][\w-]{0,40}$/) ?? '',
     ...defined({ clusterName, clusterId }),
   };
   it.settle(name, 'sys/seal-status');
@@ -59,13 +61,18 @@ export function readSealStatus(name: string, body: unknown, flavour: Flavour): S
 /** `localTime` in milliseconds. @throws QuorateError `server-response`. */
 export function readHealth(name: string, status: number, body: unknown, localTime: number): Health {
   const it = new Fields(dataOf(body));
+  const seconds = it.measure('server_time_utc');
   const health = {
     status,
     initialised: it.flag('initialized'),
     sealed: it.flag('sealed'),
     standby: it.flag('standby'),
-    serverTime: it.count('server_time_utc') * 1000,
     localTime,
+    ...defined({
+      serverTime: seconds === undefined ? undefined : seconds * 1000,
+      enterprise: it.claim('enterprise'),
+      reachesLeader: it.claim('ha_connection_healthy'),
+    }),
   };
   it.settle(name, 'sys/health');
   return health;
@@ -74,14 +81,14 @@ export function readHealth(name: string, status: number, body: unknown, localTim
 /** @throws QuorateError `server-response`. */
 export function readLeader(name: string, body: unknown): Leader {
   const it = new Fields(dataOf(body));
-  const leaderAddress = it.textIfAny('leader_address');
-  const activeTime = it.textIfAny('active_time');
+  const leaderAddress = it.label('leader_address');
+  const activeTime = it.timestamp('active_time');
   const haEnabled = it.flag('ha_enabled');
   const elected = it.flagIfAny('is_self');
   // Between its election and the moment from which it serves, a leader tells the zero time (both servers).
   const serves = activeTime?.startsWith('0001-') !== true;
-  const appliedIndex = it.countIfAny('raft_applied_index');
-  const committedIndex = it.countIfAny('raft_committed_index');
+  const appliedIndex = it.measure('raft_applied_index');
+  const committedIndex = it.measure('raft_committed_index');
   const leader = {
     haEnabled,
     isSelf: !haEnabled || (elected && serves),

@@ -1,12 +1,13 @@
 import type { X509Certificate } from 'node:crypto';
 import { QuorateError } from '../core/errors.ts';
+import { cliVariable } from './server-cli.ts';
 
 /** As a certificate has them: they come from a server that is not proved, and go onto a screen. */
 const NAME = /(?:DNS|IP Address):([\w.*:-]{1,100})/g;
 const MOST_NAMES = 5;
 
-const AUTHORITY =
-  'Name its authority: ca in quorate.yaml, --ca or BAO_CACERT; or pin the certificate. If you have done so, rule out a man-in-the-middle, such as a proxy that decrypts TLS.';
+const authorityHint = (): string =>
+  `Name its authority: ca in quorate.yaml, --ca or ${cliVariable('CACERT')}; or pin the certificate. If you have done so, rule out a man-in-the-middle, such as a proxy that decrypts TLS.`;
 
 /** What a code of Node's or OpenSSL's means: the first whose pattern fits. The reason goes on after the server's name. */
 const FAULTS: readonly (readonly [
@@ -17,7 +18,7 @@ const FAULTS: readonly (readonly [
     /ALTNAME_INVALID|HOSTNAME_MISMATCH/,
     (shown) => ({
       reason: `has a certificate for other names${namesOf(shown)}`,
-      hint: 'Use one of these in the address; or say which one it must be: server-name in quorate.yaml, or BAO_TLS_SERVER_NAME.',
+      hint: `Use one of these in the address; or say which one it must be: server-name in quorate.yaml, or ${cliVariable('TLS_SERVER_NAME')}.`,
     }),
   ],
   [
@@ -30,7 +31,7 @@ const FAULTS: readonly (readonly [
           }
         : {
             reason: 'has a certificate whose authority has expired',
-            hint: "Name the authority's new certificate: ca in quorate.yaml, --ca or BAO_CACERT.",
+            hint: `Name the authority's new certificate: ca in quorate.yaml, --ca or ${cliVariable('CACERT')}.`,
           },
   ],
   [
@@ -51,23 +52,26 @@ const FAULTS: readonly (readonly [
     /ALERT_(?:CERTIFICATE_REQUIRED|BAD_CERTIFICATE|UNKNOWN_CA|CERTIFICATE_(?:UNKNOWN|EXPIRED|REVOKED))/,
     () => ({
       reason: 'wants a client certificate of an authority that it trusts',
-      hint: 'Name it and its key: client-certificate and client-key in quorate.yaml, or BAO_CLIENT_CERT and BAO_CLIENT_KEY.',
+      hint: `Name it and its key: client-certificate and client-key in quorate.yaml, or ${cliVariable('CLIENT_CERT')} and ${cliVariable('CLIENT_KEY')}.`,
     }),
   ],
   [
     /^DEPTH_ZERO_SELF_SIGNED_CERT$/,
-    () => ({ reason: 'has a certificate that it signed itself, and that nobody here vouches for', hint: AUTHORITY }),
+    () => ({
+      reason: 'has a certificate that it signed itself, and that nobody here vouches for',
+      hint: authorityHint(),
+    }),
   ],
   [
     /ISSUER|SELF_SIGNED|UNABLE_TO_VERIFY/,
-    () => ({ reason: 'has a certificate of an authority that is not trusted here', hint: AUTHORITY }),
+    () => ({ reason: 'has a certificate of an authority that is not trusted here', hint: authorityHint() }),
   ],
 ];
 
 /** An error for a connection that TLS refused. @param shown the certificate of the other side, where it came to that. */
 export function tlsError(name: string, code: string, shown?: X509Certificate): QuorateError {
   const known = FAULTS.find(([pattern]) => pattern.test(code))?.[1](shown);
-  const { reason, hint } = known ?? { reason: `is not proved to be the right server (${code})`, hint: AUTHORITY };
+  const { reason, hint } = known ?? { reason: `is not proved to be the right server (${code})`, hint: authorityHint() };
   return new QuorateError('server-identity', `${name} ${reason}`, { hint });
 }
 

@@ -11,6 +11,7 @@ import {
   type TLSSocket,
 } from 'node:tls';
 import { type Address, isAddressLiteral } from './address.ts';
+import { cliVariable } from './server-cli.ts';
 import { defaultAuthorities, leaveOutDefaultAuthorities } from '../core/authorities.ts';
 import { QuorateError } from '../core/errors.ts';
 import { fileError } from '../core/files/file-faults.ts';
@@ -160,7 +161,7 @@ async function secureContext(settings: PeerSettings, ca: readonly string[] | und
   const { clientCertificate, clientKey, clientIdentity } = settings;
   if ((clientCertificate === undefined) !== (clientKey === undefined)) {
     throw new QuorateError('usage', 'a client certificate needs its key, and a key its certificate', {
-      hint: 'Give both client-certificate and client-key (BAO_CLIENT_CERT and BAO_CLIENT_KEY), or neither.',
+      hint: `Give both client-certificate and client-key (${cliVariable('CLIENT_CERT')} and ${cliVariable('CLIENT_KEY')}), or neither.`,
     });
   }
   leaveOutDefaultAuthorities();

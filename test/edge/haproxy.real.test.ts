@@ -13,7 +13,7 @@ import { type LiveEdge, putEdgeBefore } from '../support/edge.ts';
 import { at } from '../support/http.ts';
 import { quorate } from '../support/quorate.ts';
 import { prepareRotation, rosterOf } from '../support/rotation.ts';
-import { FLAVOUR, SERVER } from '../support/server.ts';
+import { SERVER } from '../support/server.ts';
 import { waitUntil } from '../support/wait.ts';
 
 describe(`an edge at layer 4 before three peers of ${SERVER}`, () => {
@@ -28,14 +28,6 @@ describe(`an edge at layer 4 before three peers of ${SERVER}`, () => {
       { network: '127.0.7.0/24', nodes: 1 },
     ];
     edge = await putEdgeBefore(live(), { networks, limits: { connections: 5, logins: { 'per-node': 1 } } });
-    const token = live().rootToken;
-    if (FLAVOUR === 'vault') {
-      for (const [index, { auditFile }] of live().cluster.peers.entries()) {
-        if ((await leaderIndex(live().cluster)) !== index) continue;
-        const body = { type: 'file', options: { file_path: auditFile } };
-        expect((await callPeer(live().cluster, index, 'PUT', 'sys/audit/main', { token, body })).status).toBe(204);
-      }
-    }
   });
 
   it("leads to each peer by a door of its own, with the peer's own certificate, and to the leader", async () => {

@@ -1,3 +1,4 @@
+// Servers: openbao, vault, vault-1.21
 import { describe, expect, it } from 'vitest';
 import type { InitReply, Peer } from '../../src/vault/peer.ts';
 import { freshCluster, reseal, sharedCluster } from '../support/cluster.ts';
@@ -49,7 +50,7 @@ describe(SERVER, () => {
         const health = await peer.health();
         expect(health).toMatchObject({ status: 200, sealed: false, standby: false });
         // The server's clock is this machine's.
-        expect(Math.abs(health.serverTime - health.localTime)).toBeLessThan(60_000);
+        expect(Math.abs((health.serverTime ?? 0) - health.localTime)).toBeLessThan(60_000);
         expect(await peer.leader()).toMatchObject({ haEnabled: true, isSelf: true, leaderAddress: peer.address });
         expect(peer.certificate).toMatch(/^[0-9a-f]{64}$/);
         peer.close();

@@ -1,3 +1,4 @@
+// Servers: openbao, vault, vault-1.21
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { sharedCluster } from '../support/cluster.ts';
 import { codeOf } from '../support/errors.ts';

@@ -20,8 +20,12 @@ describe('identifyServer', () => {
     expect(identifyServer(status, health)).toEqual({ flavour: is, version: status.version, hasNamespaces });
   });
 
-  it('refuses what says no version', async () => {
-    expect(await codeOf(() => identifyServer({ sealed: true }))).toBe('server-response');
+  it('tells the servers apart without their version', () => {
+    expect(identifyServer({ build_date: '' }, { enterprise: false })).toMatchObject({ flavour: 'vault', version: '' });
+    expect(identifyServer({ version: '2.0.1' }, { clock_skew_ms: 0 })).toMatchObject({ flavour: 'vault' });
+    const hidden = identifyServer({ version: 7, commit_date: '' });
+    expect(hidden).toEqual({ flavour: 'openbao', version: '', hasNamespaces: true });
+    expect(endpointFor(hidden!, 'generate-root')).toBe('sys/generate-root-token');
   });
 });
 

@@ -24,9 +24,10 @@ describe('readSealStatus', () => {
   });
 
   it('leaves out empty cluster names', () => {
-    const status = readSealStatus('p', { ...SEAL_STATUS, cluster_name: '', cluster_id: 'c' }, 'openbao');
+    const id = '84980d23-701a-421c-8e95-1936219b6c20';
+    const status = readSealStatus('p', { ...SEAL_STATUS, cluster_name: '', cluster_id: id }, 'openbao');
     expect(status).not.toHaveProperty('clusterName');
-    expect(status.clusterId).toBe('c');
+    expect(status.clusterId).toBe(id);
   });
 
   it.each([

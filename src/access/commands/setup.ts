@@ -5,7 +5,6 @@ import { changeLines } from '../../cli/changes.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { logIn } from '../../cli/log-in.ts';
 import { lookForLeftovers, runSetup } from '../../cli/run-setup.ts';
-import type { Flavour } from '../../vault/flavour.ts';
 import type { Session } from '../../vault/peer.ts';
 import { findChanges } from '../../vault/setup/changes.ts';
 import { announceSetup } from '../../watch/commands/announce.ts';
@@ -16,6 +15,9 @@ import { findMissedPaths } from '../missed-paths.ts';
 import { findLeftovers, refuseOthersLogins } from '../others.ts';
 import { type Abilities, resourcesOf } from '../resources.ts';
 import { type AccessSetup, loadAccess } from '../schema.ts';
+import { isOlderThan } from '../../vault/flavour.ts';
+import type { SealStatus } from '../../vault/peer.ts';
+import { QuorateError } from '../../core/errors.ts';
 
 /** `quorate access setup FILE`: makes the roles and authorities of a reviewed file, or tells how they differ. */
 export const command = defineCommand({
@@ -41,8 +43,9 @@ export const command = defineCommand({
     const { setup } = loaded;
     const { session } = await logIn(context, values, { unchecked: true });
     const { signal } = context;
-    const { flavour } = await session.peer.sealStatus({ signal });
-    const resources = resourcesOf(loaded, await abilitiesOf(context, session, setup, flavour));
+    const server = await session.peer.sealStatus({ signal });
+    const { flavour } = server;
+    const resources = resourcesOf(loaded, await abilitiesOf(context, session, setup, server));
     const engines = await findEngineChanges(session, loaded, {
       flavour,
       tell: (mount, publicKey) => {
@@ -80,12 +83,15 @@ export const command = defineCommand({
   },
 });
 
+/** The oldest Vault on which rate limits for a role of the cert and jwt methods were seen to hold; on 1.14.0 neither does. */
+const ROLE_QUOTAS_SINCE = '1.21';
+
 /** Says what the file wants and this server cannot do. */
 async function abilitiesOf(
   context: Context,
   session: Session,
   setup: AccessSetup,
-  flavour: Flavour,
+  server: SealStatus,
 ): Promise<Abilities> {
   const { signal, output } = context;
   const live = (await session.read('sys/policies/acl/default', { signal })) as object | null;
@@ -93,11 +99,30 @@ async function abilitiesOf(
   if (!checksPolicies && setup['check-and-set'].policies) {
     output.warn('this server has no check-and-set for policies: anybody who may write them can replace them');
   }
-  const limitsCertificates = flavour === 'openbao';
-  const unlimited = setup.roles.filter((one) => one.method === 'cert' && one['logins-per-minute'] !== undefined);
-  if (!limitsCertificates && unlimited.length > 0) {
-    const names = unlimited.map(({ name }) => name).join(', ');
-    output.warn(`HashiCorp Vault cannot limit the logins of a role by certificate: ${names} stays without a limit`);
+  const { flavour, version } = server;
+  const limited = (method: string): string =>
+    setup.roles
+      .flatMap((one) => (one.method === method && one['logins-per-minute'] !== undefined ? [one.name] : []))
+      .join(', ');
+  const isCurrentVault = flavour === 'vault' && !isOlderThan(version, ROLE_QUOTAS_SINCE);
+  if (limited('jwt') !== '' && !isCurrentVault) {
+    throw new QuorateError(
+      'document-invalid',
+      `logins-per-minute is for approle and cert only on this server: ${limited('jwt')}`,
+      {
+        hint: `A rate limit for a role of the jwt method crashes the request. Leave it out; Vault has it from ${ROLE_QUOTAS_SINCE} on.`,
+      },
+    );
+  }
+  const limitsCertificates = flavour === 'openbao' || isCurrentVault;
+  if (limited('cert') !== '' && !limitsCertificates) {
+    output.warn(
+      `Vault before ${ROLE_QUOTAS_SINCE} is not known to limit the logins of a cert role: ${limited('cert')} stays without a limit`,
+    );
+  } else if (limited('cert') !== '' && flavour === 'vault' && version === '') {
+    output.warn(
+      `the server hides its version: the limit of ${limited('cert')} is known to hold from Vault ${ROLE_QUOTAS_SINCE} on`,
+    );
   }
   return { checksPolicies, limitsCertificates, limitsLifetimes: flavour === 'openbao' };
 }

@@ -2,6 +2,7 @@ import { QuorateError } from '../../core/errors.ts';
 import type { CallOptions, ClusterSession } from '../../vault/peer.ts';
 import { refusal } from '../../vault/refusal.ts';
 import { type Members, payloadOf } from '../../vault/responses.ts';
+import { serverCli } from '../../vault/server-cli.ts';
 
 const AT_ONCE = 8;
 
@@ -49,7 +50,7 @@ export class MadeTokens {
       if ((await this.#metadataOf(accessor)) === undefined) continue;
       if (reply.status >= 300) throw refusal('the server', `POST ${path}`, reply);
       throw new QuorateError('lease-unrevoked', `the token ${accessor} was revoked, and the server still knows it`, {
-        hint: `Revoke it: bao token revoke -accessor ${accessor}`,
+        hint: `Revoke it: ${serverCli()} token revoke -accessor ${accessor}`,
       });
     }
     return this.#accessors.size;

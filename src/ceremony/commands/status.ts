@@ -102,7 +102,7 @@ function toJson({ peer, state, seal, health, leader, fault }: PeerSurvey): Recor
     state,
     ...(peer.certificate === undefined ? {} : { certificate: `sha256:${peer.certificate}` }),
     ...defined({ seal }),
-    ...(health === undefined ? {} : { clockSkewMilliseconds: clockSkew(health) }),
+    ...defined({ clockSkewMilliseconds: clockSkew(health) }),
     ...defined({ leader, fault }),
   };
 }

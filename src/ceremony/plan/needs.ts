@@ -1,5 +1,6 @@
 import type { Reply, Session } from '../../vault/peer.ts';
 import { type Action, actionTitle, type Plan } from './schema.ts';
+import { FLAVOUR_NAMES } from '../../vault/flavour.ts';
 
 /** Where an auth method or a secrets engine is enabled, read or tuned, and what is mounted there. */
 interface MountPath {
@@ -125,13 +126,14 @@ function isUnrouted({ status, errors }: Reply): boolean {
   return status === 404 && errors.some((line) => line.includes('no handler for route'));
 }
 
-/** Its help has all the same the paths that only the Enterprise edition serves (1.14.0). */
+/** Its help has all the same the paths that only the Enterprise edition serves (1.14.0 to 2.0.1). */
 async function isFreeVault({ peer }: Session): Promise<boolean> {
   const { flavour, version } = await peer.sealStatus();
-  return flavour === 'vault' && version !== '' && !/\+(?:ent|prem)/.test(version);
+  if (flavour !== 'vault') return false;
+  return version === '' ? (await peer.health()).enterprise === false : !/\+(?:ent|prem)/.test(version);
 }
 
 async function nameOf({ peer }: Session): Promise<string> {
   const { flavour, version } = await peer.sealStatus();
-  return `${flavour === 'openbao' ? 'OpenBao' : 'HashiCorp Vault'} ${version}`.trimEnd();
+  return `${FLAVOUR_NAMES[flavour]} ${version}`.trimEnd();
 }

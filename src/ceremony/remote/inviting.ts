@@ -13,9 +13,9 @@ import type { RemoteCustodians } from './custodians.ts';
 import type { Signer } from './check.ts';
 import { type HandedOut, handedOut, INVITATION } from './handed-out.ts';
 import { type Invitation, invitationDigest } from './invitation.ts';
-import { isOpenToAnybody } from './open-to-anybody.ts';
 import { purposeOf, type Task } from './task.ts';
 import { pinTickets } from './tickets.ts';
+import { isOpenToAnybody } from '../../vault/unauthenticated.ts';
 
 /** What is true of every ticket, and what the report says. */
 const TICKETS =

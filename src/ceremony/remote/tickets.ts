@@ -5,6 +5,7 @@ import { refusal } from '../../vault/refusal.ts';
 import { fileNameOf } from '../script.ts';
 import type { Invitation } from './invitation.ts';
 import { purposeOf } from './task.ts';
+import { isLegacyEndpoint } from '../../vault/flavour.ts';
 
 /**
  * Tickets: tokens for the length of a ceremony, one a custodian, that can do nothing but look at one operation and give
@@ -82,13 +83,14 @@ function rulesOf(
   // A namespace does not even tell whether it is sealed without a token; a cluster does.
   const looking = seal === undefined ? [] : [reading(seal), reading(`${seal}/seal-status`)];
   const operation = `${inside}${endpoint}`;
+  const update = { read: false, required: !isLegacyEndpoint(endpoint) };
   switch (task.give) {
     case 'rotation':
-      return [...looking, reading(`${operation}/init`), giving(`${operation}/update`, task.nonce)];
+      return [...looking, reading(`${operation}/init`), giving(`${operation}/update`, task.nonce, update)];
     case 'verification':
-      return [...looking, giving(`${operation}/verify`, task.nonce, 'read')];
+      return [...looking, giving(`${operation}/verify`, task.nonce, { read: true, required: false })];
     case 'root-token':
-      return [...looking, reading(`${operation}/attempt`), giving(`${operation}/update`, task.nonce)];
+      return [...looking, reading(`${operation}/attempt`), giving(`${operation}/update`, task.nonce, update)];
     case 'unseal':
       return seal === undefined ? [] : [...looking, unsealing(`${seal}/unseal`)];
     case 'nothing':
@@ -116,11 +118,18 @@ function reading(path: string): string {
   return `path "${path}" { capabilities = ["read"] }`;
 }
 
-function giving(path: string, nonce: string, also?: 'read'): string {
-  const capabilities = also === undefined ? '"update"' : `"${also}", "update"`;
+/**
+ * Vault 2 shows policies no parameter of these calls: `required_parameters` would deny every share, and
+ * `allowed_parameters` denies none. A ticket is bound to the kind of operation there, and not to its nonce.
+ */
+function giving(
+  path: string,
+  nonce: string,
+  { read, required }: { readonly read: boolean; readonly required: boolean },
+): string {
   return (
-    `path "${path}" {\n  capabilities = [${capabilities}]\n` +
-    (also === undefined ? '  required_parameters = ["key", "nonce"]\n' : '') +
+    `path "${path}" {\n  capabilities = [${read ? '"read", ' : ''}"update"]\n` +
+    (required ? '  required_parameters = ["key", "nonce"]\n' : '') +
     `  allowed_parameters = { "key" = [], "nonce" = ["${nonce}"] }\n}`
   );
 }

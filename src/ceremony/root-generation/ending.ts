@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { Session } from '../../vault/peer.ts';
+import { serverCli } from '../../vault/server-cli.ts';
 import type { Run } from '../kind.ts';
 import { uninterrupted } from '../lock-steps.ts';
 import { withActive } from '../leadership.ts';
@@ -109,7 +110,7 @@ export async function endStrays(run: Run, session: Session, before: ReadonlySet<
   if (left.length > 0) {
     const named = left.map(({ accessor }) => accessor).join(', ');
     throw new QuorateError('server-error', `${left.length} more root tokens than before are alive: ${named}`, {
-      hint: 'These are accessors. Find out whose they are; bao token revoke -accessor ends one. Then resume.',
+      hint: `These are accessors. Find out whose they are; ${serverCli()} token revoke -accessor ends one. Then resume.`,
     });
   }
   return after.length;

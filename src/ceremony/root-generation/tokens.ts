@@ -2,6 +2,7 @@ import { isUnanswered, QuorateError } from '../../core/errors.ts';
 import type { Session } from '../../vault/peer.ts';
 import type { Run } from '../kind.ts';
 import { payloadOf } from '../../vault/responses.ts';
+import { serverCli } from '../../vault/server-cli.ts';
 import { checksOf, type RecordLine } from '../record/events.ts';
 
 /** A root token by what names it without being it. */
@@ -129,7 +130,7 @@ export async function revokeByAccessor(run: Run, session: Session, accessor: str
   const left = await listAccessors(session);
   if (left.includes(accessor)) {
     throw new QuorateError('server-error', `the root token with accessor ${accessor} could not be revoked (${said})`, {
-      hint: 'Resume the ceremony, or revoke it by hand: bao token revoke -accessor, with a login that may.',
+      hint: `Resume the ceremony, or revoke it by hand: ${serverCli()} token revoke -accessor, with a login that may.`,
     });
   }
   await run.record({

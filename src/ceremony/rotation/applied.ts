@@ -1,11 +1,13 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { QuorateError } from '../../core/errors.ts';
 import type { Run } from '../kind.ts';
-import { describeState, isOpen, surveyCluster } from '../survey.ts';
+import { describeState, isOpen, type PeerSurvey, surveyCluster } from '../survey.ts';
 import { named } from '../unseal/target.ts';
 
 const APPLY = 60_000;
 const POLL = 250;
+/** Waited where Raft's indexes are not reported: healthy followers were seen to lag by up to 5 s. */
+const LONGEST_LAG_MS = 5000;
 
 /**
  * Waits until every unsealed peer has applied what the leader has committed by now. A follower that is restarted
@@ -25,7 +27,12 @@ export async function waitUntilApplied(run: Pick<Run, 'cluster' | 'signal'>, eve
       return target !== undefined && own?.appliedIndex !== undefined && own.appliedIndex < target;
     });
     // Storage other than Raft has one state for all.
-    if (leader !== undefined && behind.length === 0) return;
+    if (leader !== undefined && behind.length === 0) {
+      const isBlind = ({ seal, leader: own }: PeerSurvey): boolean =>
+        seal?.storageType === 'raft' && own !== undefined && (target === undefined || own.appliedIndex === undefined);
+      if (surveys.length > 1 && surveys.some(isBlind)) await sleep(LONGEST_LAG_MS, undefined, { signal: run.signal });
+      return;
+    }
     if (Date.now() > deadline) {
       const why = behind.map((one) =>
         named(one.peer.name, isOpen(one) ? 'it has not caught up with the leader' : describeState(one)),

@@ -1,7 +1,8 @@
 import { QuorateError } from '../../core/errors.ts';
 import type { Peer } from '../../vault/peer.ts';
+import { note } from '../acts.ts';
 import type { Run } from '../kind.ts';
-import { clockSkew, surveyPeers } from '../survey.ts';
+import { clockSkew, isOpen, surveyPeers } from '../survey.ts';
 
 /**
  * Records every peer as it is now, and requires that all unsealed ones show one cluster id
@@ -16,15 +17,20 @@ export async function assertOneCluster(run: Run, peers: readonly Peer[], expecte
       peer: peer.name,
       address: peer.address,
       flavour: seal?.flavour ?? 'unknown',
-      version: seal?.version ?? 'unknown',
+      version: seal?.version === '' ? 'not reported' : (seal?.version ?? 'unknown'),
       seal: seal?.type ?? 'unknown',
       state,
       certificate: peer.certificate && `sha256:${peer.certificate}`,
-      skew: health && clockSkew(health),
+      skew: clockSkew(health),
       clusterId: seal?.clusterId,
       shares: seal?.shares,
       threshold: seal?.threshold,
     });
+  }
+  const anonymous = surveys.filter((one) => isOpen(one) && one.seal?.clusterId === undefined);
+  if (anonymous.length > 0) {
+    const names = anonymous.map(({ peer }) => peer.name).join(', ');
+    await note(run, `Not checked whether the peers are one cluster: no cluster id is reported by ${names}.`);
   }
   const ids = new Map<string, string[]>();
   for (const { peer, seal } of surveys) {

@@ -1,4 +1,5 @@
 import { QuorateError } from '../../core/errors.ts';
+import { serverCli } from '../../vault/server-cli.ts';
 
 /**
  * What people type who know `bao` and `vault`, and what does that here: the words after `quorate`, or a sentence where
@@ -43,7 +44,7 @@ export function foreignCommand(argv: readonly string[]): QuorateError | undefine
   if (known !== undefined) {
     const [instead, meaning] = FOREIGN[known] ?? ['', ''];
     return new QuorateError('usage', `quorate has no command '${typed}'`, {
-      hint: `Use: ${instead}, which ${meaning}.`,
+      hint: `Use: ${instead.replace(/^bao/, serverCli())}, which ${meaning}.`,
     });
   }
   if (!NOT_HERE.includes(first)) return undefined;

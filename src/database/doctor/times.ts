@@ -6,6 +6,7 @@ import type { CallOptions } from '../../vault/peer.ts';
 import type { ListedLease } from '../lease.ts';
 import type { Caller } from '../caller.ts';
 import { partOf } from '../../vault/responses.ts';
+import { serverCli } from '../../vault/server-cli.ts';
 import { lookUpSelf } from '../child-token.ts';
 
 /** A role as the server has it, as far as a look at it goes. Times in seconds; 0 stands for the mount's own. */
@@ -66,7 +67,7 @@ export function judgeLeases(leases: readonly ListedLease[]): readonly Finding[] 
       fault(
         'lease',
         `${counted(stuck.length, 'lease is', 'leases are')} overdue for revocation, by up to ${longest} (such as ${first.id})`,
-        'Is the database up, and do the revocation statements deal with what users own? quorate db revoke LEASE shows why it fails. If the database is permanently gone: bao lease revoke -force -prefix, and drop the users if it ever comes back.',
+        `Is the database up, and do the revocation statements deal with what users own? quorate db revoke LEASE shows why it fails. If the database is permanently gone: ${serverCli()} lease revoke -force -prefix, and drop the users if it ever comes back.`,
       ),
     );
   }

@@ -11,6 +11,7 @@ import { reuse } from '../../database/idempotency.ts';
 import { askForCredential, type Credential, leaseFrom } from '../../database/lease.ts';
 import type { ClusterLogin } from '../../vault/login/outcome.ts';
 import type { CallOptions } from '../../vault/peer.ts';
+import { serverCli } from '../../vault/server-cli.ts';
 import { endedOf } from '../ending.ts';
 import { engineRefusal } from '../engine-refusal.ts';
 import type { PrivateFolder } from '../folder.ts';
@@ -151,7 +152,7 @@ async function issue(
       ? `Name it: --kubernetes ${role},namespace=apps`
       : reply.status === 403
         ? `The login needs: path "${path}" { capabilities = ["update"] }`
-        : `Does the role allow this? bao read ${mount}/roles/${role} shows it.`;
+        : `Does the role allow this? ${serverCli()} read ${mount}/roles/${role} shows it.`;
     throw engineRefusal({ mount, role }, `POST ${path}`, reply, hint);
   }
   const {

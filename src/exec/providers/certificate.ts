@@ -168,14 +168,10 @@ async function issue(asker: Asker, wanted: RoleRequest, signal: AbortSignal): Pr
   const reply = await askOnce(() => asker.request('POST', path, body, { signal, repeatable: false }), signal);
   if (reply.status !== 200) {
     const isUnnamed = reply.errors.some((line) => /common_name/.test(line));
-    throw engineRefusal(
-      { mount, role },
-      `POST ${path}`,
-      reply,
-      isUnnamed
-        ? nameHint(wanted)
-        : `The login needs: path "${path}" { capabilities = ["update"] }. Does the role allow these names and this ttl?`,
-    );
+    const hint = reply.errors.some((line) => line.includes("notBefore before signer's notBefore"))
+      ? "The role backdates certificates (not_before_duration, 30 s by default) to before its CA's own start. Retry when the CA is older than that."
+      : `The login needs: path "${path}" { capabilities = ["update"] }. Does the role allow these names and this ttl?`;
+    throw engineRefusal({ mount, role }, `POST ${path}`, reply, isUnnamed ? nameHint(wanted) : hint);
   }
   const { certificate, private_key: key, ca_chain: chain, issuing_ca: issuer } = payloadOf(reply);
   if (typeof certificate !== 'string' || typeof key !== 'string') {

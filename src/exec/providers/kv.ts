@@ -9,6 +9,7 @@ import { findStore, type KvStore } from '../../vault/kv-store.ts';
 import type { CallOptions, Reply } from '../../vault/peer.ts';
 import { refusal } from '../../vault/refusal.ts';
 import { dataOf } from '../../vault/responses.ts';
+import { serverCli } from '../../vault/server-cli.ts';
 import type { Asker } from '../../vault/versioned.ts';
 import { type Reference, type Template, variableFor, type Wish } from '../reference.ts';
 
@@ -187,7 +188,7 @@ function secretOf(path: string, asked: string, reply: Reply, isVersioned = false
   const data = isVersioned && isRecord(outer) ? outer['data'] : outer;
   if (reply.status === 404 || (reply.status === 200 && !isRecord(data))) {
     throw new QuorateError('server-error', `there is no secret at ${path}`, {
-      hint: `Was it deleted? bao kv get ${path} shows it. In a .env file, put quotes around a value with # in it.`,
+      hint: `Was it deleted? ${serverCli()} kv get ${path} shows it. In a .env file, put quotes around a value with # in it.`,
     });
   }
   if (reply.status !== 200 || !isRecord(data)) throw refusal('the server', `GET ${asked}`, reply);

@@ -18,6 +18,7 @@ import { environmentOf } from '../server-config.ts';
 import { environmentSettings, type SealSettings } from '../kms/configuration.ts';
 import { counted } from '../../core/layout.ts';
 import { readSnapshot } from '../../vault/raft-snapshot.ts';
+import { serverCli } from '../../vault/server-cli.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { findingLines } from '../../cli/finding-lines.ts';
 import type { SealTools } from '../seal-token.ts';
@@ -114,7 +115,7 @@ async function prepare(
       '     The new leader encrypts its stored keys again; until then, they need the',
       '     old key.',
       '  3. Take a snapshot, and check it:',
-      '       bao operator raft snapshot save now.snap',
+      `       ${serverCli()} operator raft snapshot save now.snap`,
       '       quorate hsm rotate CONFIG --snapshot now.snap',
       '  4. Keep the old key as long as a snapshot needs it: run the same command with',
       '     every snapshot that you keep.',

@@ -42,7 +42,8 @@ export const command = defineCommand({
     const within = seconds('within', values.within) ?? 0;
     const { session } = await logIn(context, values, { unchecked: true });
     // Its own clock has dated the secrets; it tells whole seconds, and the last one may be over.
-    const now = (await session.peer.health({ signal: context.signal })).serverTime + 1000;
+    const { serverTime = Date.now() } = await session.peer.health({ signal: context.signal });
+    const now = serverTime + 1000;
     const found = await context.output.progress('reading the metadata', (update) =>
       survey(session, paths, {
         ...{ signal: context.signal, now },

@@ -14,6 +14,7 @@ import { kvProvider } from '../../exec/providers/kv.ts';
 import { parseWish, type Wish } from '../../exec/reference.ts';
 import { runWith } from '../../exec/run.ts';
 import { findStore } from '../../vault/kv-store.ts';
+import { serverCli } from '../../vault/server-cli.ts';
 import { type Asker, readVersioned, type VersionedPlace } from '../../vault/versioned.ts';
 import { hasFields, parseFields, storeFields } from '../store.ts';
 
@@ -81,7 +82,7 @@ async function placeOf(asker: Asker, path: string, signal: AbortSignal): Promise
   if (rest === '' || rest.endsWith('/')) throw new QuorateError('usage', 'PATH names a folder, and not one secret');
   if (isVersioned) return { mount, path: rest };
   throw new QuorateError('server-unsupported', `the store at ${mount} is of version 1, which has no check-and-set`, {
-    hint: `bao kv enable-versioning ${mount} makes it one of version 2.`,
+    hint: `${serverCli()} kv enable-versioning ${mount} makes it one of version 2.`,
   });
 }
 
@@ -102,7 +103,7 @@ async function rotate(context: Context, { asker, place, path, words, wishes, und
   const read = await readVersioned(asker, place, signal);
   if (read.data === undefined) {
     throw new QuorateError('server-error', `there is no secret at ${path}`, {
-      hint: `Write the first value yourself: bao kv put ${path} NAME=VALUE`,
+      hint: `Write the first value yourself: ${serverCli()} kv put ${path} NAME=VALUE`,
     });
   }
   const { warn } = context.output;
@@ -132,7 +133,7 @@ async function rotate(context: Context, { asker, place, path, words, wishes, und
         if (!isQuorateError(error)) throw error;
         const isUnknown = error.code === 'outcome-unknown';
         const left = isUnknown
-          ? `Revoke neither value before you have looked: bao kv get ${path}. If the new one is not there, run this again.`
+          ? `Revoke neither value before you have looked: ${serverCli()} kv get ${path}. If the new one is not there, run this again.`
           : await takeBack(context, undo, env, printed);
         throw new QuorateError(error.code, error.message, { hint: left });
       });

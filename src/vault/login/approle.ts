@@ -23,7 +23,7 @@ export const withAppRole: LoginMethod<'approle'> = async (peer, auth, surroundin
   }
 };
 
-/** OpenBao 2.7.2 does not say which of the two is wrong; Vault 1.14 names the role id. */
+/** Servers do not say which of the two is wrong, except Vault 1.14, which names the role id. */
 const understand =
   ({ name }: Peer, mount: string): Understand =>
   ({ status, errors }) => {

@@ -22,7 +22,7 @@ export const sawNone = ({ errors }: Pick<Reply, 'errors'>): boolean =>
     /no client certificate found|client certificate must be supplied|tls connection required/i.test(line),
   );
 
-/** Texts of OpenBao 2.7.2 and Vault 1.14.0. */
+/** Vault 1.21 and 2.0 have one text for an untrusted or revoked certificate, an unknown role, and names that do not match. */
 export const understandCertificate =
   ({ name }: Peer, auth: AuthOf<'cert'>): Understand =>
   async (reply) => {
@@ -38,6 +38,15 @@ export const understandCertificate =
       return new QuorateError('login-claims', `${name} trusts the certificate, but takes none of its names at ${at}`, {
         hint: 'Compare its names and extensions with what the role allows: allowed_common_names, allowed_dns_sans and the like.',
       });
+    }
+    if (says(/failed to match all constraints/i)) {
+      const role = auth.role === undefined ? 'a role' : `role ${auth.role} exists and`;
+      return (
+        (await outOfDate(auth)) ??
+        new QuorateError('login-untrusted', `${name} does not accept the client certificate at ${at}`, {
+          hint: `Vault does not say why. Check that ${role} trusts the CA that issued this certificate, that it allows its names (allowed_common_names, allowed_dns_sans), and that the certificate is not revoked.`,
+        })
+      );
     }
     if (!says(/invalid certificate/i)) return undefined;
     return (

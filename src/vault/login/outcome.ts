@@ -3,6 +3,7 @@ import type { CallOptions, ClusterSession, Peer, Reply, Session } from '../peer.
 import { readAuth } from '../responses.ts';
 import { Secret } from '../../core/secret.ts';
 import { refusal } from '../refusal.ts';
+import { serverCli } from '../server-cli.ts';
 
 /** A session, and what the server says about its token. */
 export interface Login {
@@ -76,7 +77,7 @@ function refused(peer: Peer, path: string, reply: Reply): QuorateError {
   }
   if (reply.status === 403) {
     return new QuorateError('denied', `${peer.name} denied POST ${path}: ${reply.errors.join('; ')}`, {
-      hint: 'Is this auth method enabled at that mount, in this namespace? bao auth list shows it.',
+      hint: `Is this auth method enabled at that mount, in this namespace? ${serverCli()} auth list shows it.`,
     });
   }
   return refusal(peer.name, `POST ${path}`, reply);

@@ -97,7 +97,7 @@ function saying(claims: Claims | undefined, name: string): string {
 async function skewOf({ peer, options }: TokenLogin): Promise<number | undefined> {
   try {
     const { serverTime, localTime } = await peer.health(options);
-    return serverTime - localTime;
+    return serverTime === undefined ? undefined : serverTime - localTime;
   } catch (error) {
     if (!isQuorateError(error) || error.code === 'bug' || error.code === 'cancelled') throw error;
     return undefined;

@@ -8,6 +8,7 @@ import type { Login } from './outcome.ts';
 import type { CallOptions, Peer } from '../peer.ts';
 import { readLookup } from '../responses.ts';
 import { Secret } from '../../core/secret.ts';
+import { cliVariable, serverCli } from '../server-cli.ts';
 
 /** With the token that is at hand. */
 export const withSurroundingToken: LoginMethod<'token'> = async (peer, _auth, surroundings, options) =>
@@ -54,7 +55,7 @@ async function tokenFromSurroundings(
   const found = helper === undefined ? await fromTokenFile(env, home) : await tokenFromHelper(helper, env, signal);
   if (found !== undefined && found.length > 0) return found;
   throw new QuorateError('token-missing', 'there is no token', {
-    hint: 'Log in with bao login, set BAO_TOKEN, or describe a login under auth in quorate.yaml.',
+    hint: `Log in with ${serverCli()} login, set ${cliVariable('TOKEN')}, or describe a login under auth in quorate.yaml.`,
   });
 }
 
@@ -74,7 +75,7 @@ function checkToken(token: Secret): void {
   const fine = token.expose((bytes) => bytes.length > 0 && bytes.every((byte) => byte > 0x20 && byte < 0x7f));
   if (!fine) {
     throw new QuorateError('file-invalid', 'what should be a token is empty or holds characters that no token has', {
-      hint: 'A token is one line without blanks, such as bao login stores it.',
+      hint: `A token is one line without blanks, such as ${serverCli()} login stores it.`,
     });
   }
 }

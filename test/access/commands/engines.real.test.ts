@@ -1,7 +1,9 @@
+// Servers: openbao, vault, vault-1.21
 import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import { BUILD, HOME, sharedBench } from '../../support/access.ts';
 import { startCuttingProxy } from '../../support/cutting-proxy.ts';
@@ -10,6 +12,7 @@ import { at } from '../../support/http.ts';
 import { type Ended, errorCode, quorate } from '../../support/quorate.ts';
 import { FLAVOUR, SERVER } from '../../support/server.ts';
 import { startSshd } from '../../support/sshd.ts';
+import { waitUntil } from '../../support/wait.ts';
 
 const web = { name: 'web', domains: ['app.internal'], ttl: '24h' };
 const own = { authority: { 'name': 'Example root', 'self-signed': '3650d' }, roles: [web] };
@@ -122,7 +125,13 @@ describe(`the engines of access setup on ${SERVER}`, () => {
     const again = await access('setup', 'services.yaml', '--check');
     expect(again.status, again.stderr).toBe(0);
     const verify = 'openssl verify -CAfile root.pem -untrusted "$TLS_CERT_FILE" "$TLS_CERT_FILE"';
-    const ended = await execute('root', ['--cert', 'services/web,common-name=app.internal'], verify);
+    // Vault backdates a certificate by 30 s, and refuses where that is before the start of its CA.
+    const ended = await waitUntil('the CA is old enough', async () => {
+      const one = await execute('root', ['--cert', 'services/web,common-name=app.internal'], verify);
+      if (!one.stderr.includes('not_before_duration')) return one;
+      await sleep(5000);
+      return undefined;
+    });
     expect(ended.stdout, ended.stderr).toMatch(/: OK\n$/);
 
     // The same key, signed by a root on a server, as the manual has it for `bao`.

@@ -1,3 +1,4 @@
+// Servers: openbao, vault, vault-1.21
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
@@ -80,7 +81,6 @@ describe(`access setup on ${SERVER}`, () => {
     await bench.write('build.yaml', { ...BUILD, roles });
     const made = await bench.access('setup', 'build.yaml', '--yes');
     expect(made.status, made.stderr).toBe(0);
-    if (FLAVOUR === 'vault') expect(made.stderr.replaceAll(/\s+/g, ' ')).toContain('billing stays without a limit');
     expect((await bench.access('setup', 'build.yaml', '--check')).status).toBe(0);
     const enter = async (from: string, { server: cert, key }: { server: string; key: string }): Promise<number> =>
       (await bench.from(from, 'auth/cert/login', { name: 'billing' }, undefined, { cert, key })).status;
@@ -88,7 +88,7 @@ describe(`access setup on ${SERVER}`, () => {
     expect(await enter(ELSEWHERE, own)).toBeGreaterThanOrEqual(400);
     expect(await enter(HOME, other)).toBeGreaterThanOrEqual(400);
     const rest = [await enter(HOME, own), await enter(HOME, own), await enter(HOME, own), await enter(HOME, own)];
-    expect(rest.includes(429)).toBe(FLAVOUR === 'openbao');
+    expect(rest).toContain(429);
   });
 
   it('lets in the jobs of one project by the tokens that their CI signs', async () => {
@@ -170,6 +170,37 @@ describe(`access setup on ${SERVER}`, () => {
     };
     expect(await statuses('ci')).toContain(429);
     expect(await statuses('deploy')).toEqual(Array(6).fill(200));
+  });
+
+  it('limits the logins of a jwt role on Vault, and refuses that where the request would crash', async () => {
+    const bench = await shared();
+    const issuer = makeIssuer();
+    await writeFile(join(bench.folder, 'limited.pem'), issuer.publicKey);
+    const job = { iss: 'https://ci.example', aud: 'https://vault.example', sub: 'shop' };
+    const role = {
+      ...{
+        name: 'limited',
+        method: 'jwt',
+        mount: 'limited',
+        issuer: job.iss,
+        audience: job.aud,
+        claims: { sub: 'shop' },
+      },
+      ...{ 'public-keys': 'limited.pem', 'network': [], 'allow': ci.allow, 'logins-per-minute': 2 },
+    };
+    await bench.write('limited.yaml', { name: 'limited', roles: [role] });
+    const made = await bench.access('setup', 'limited.yaml', '--yes');
+    if (FLAVOUR === 'openbao') {
+      expect([made.status, errorCode(made)]).toEqual([2, 'document-invalid']);
+      expect((await bench.asRoot('GET', 'sys/auth/limited')).status).toBe(400);
+      return;
+    }
+    expect(made.status, made.stderr).toBe(0);
+    const statuses: number[] = [];
+    for (let count = 0; count < 5; count += 1) {
+      statuses.push((await bench.from(HOME, 'auth/limited/login', { role: 'limited', jwt: issuer.token(job) })).status);
+    }
+    expect([statuses[0], statuses.at(-1)]).toEqual([200, 429]);
   });
 
   it('leaves a role of others alone, unless it is told to take it over', async () => {

@@ -1,3 +1,4 @@
+// Servers: openbao, vault, vault-1.21
 import { X509Certificate } from 'node:crypto';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { mkdir, readFile, writeFile } from 'node:fs/promises';

@@ -3,7 +3,7 @@ import { callPeer } from '../../support/cluster.ts';
 import { startCuttingProxy } from '../../support/cutting-proxy.ts';
 import { mountKv, sharedKv } from '../../support/kv.ts';
 import { errorCode, quorate } from '../../support/quorate.ts';
-import { SERVER } from '../../support/server.ts';
+import { FLAVOUR, SERVER } from '../../support/server.ts';
 
 interface Result {
   readonly secrets: readonly { readonly path: string; readonly state: string; readonly owner: string | null }[];
@@ -84,7 +84,8 @@ describe(`secrets due on ${SERVER}`, () => {
     expect(status).toBe(5);
     expect(result.unread.toSorted((a, b) => a.path.localeCompare(b.path))).toEqual([
       { path: 'secret/good', why: 'denied' },
-      { path: 'secret/locked/', why: 'denied' },
+      // Vault lists a folder whose contents are denied.
+      { path: FLAVOUR === 'openbao' ? 'secret/locked/' : 'secret/locked/one', why: 'denied' },
     ]);
     const missing = await due(
       ['secret/nowhere/', 'secret/no-such', 'old', 'no-such-store', 'secret/team/deep/'],

@@ -1,3 +1,4 @@
+// Servers: openbao, vault, vault-1.21
 import { existsSync } from 'node:fs';
 import { readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';

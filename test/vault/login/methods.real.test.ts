@@ -1,3 +1,4 @@
+// Servers: openbao, vault, vault-1.21
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
@@ -6,7 +7,7 @@ import type { Peer, Session } from '../../../src/vault/peer.ts';
 import { sharedCluster, temporaryFolder } from '../../support/cluster.ts';
 import { codeOf } from '../../support/errors.ts';
 import { makeIssuer, startGithub, startService } from '../../support/issuer.ts';
-import { SERVER } from '../../support/server.ts';
+import { FLAVOUR, SERVER } from '../../support/server.ts';
 import { connectPeer, login, Secret } from '../subject.ts';
 
 const AUDIENCE = 'https://vault.example';
@@ -197,7 +198,8 @@ describe(SERVER, () => {
         expect(await policiesOf(enter({ method: 'cert', mount: 'cert' }, {}, good))).toEqual(['job']);
         expect(await codeOf(enter({ ...auth, role: 'none' }, {}, good))).toBe('login-untrusted');
         const named = await showing('other', trusted.peers[1]);
-        expect(await codeOf(enter(auth, {}, named))).toBe('login-claims');
+        // Vault has one text for all causes.
+        expect(await codeOf(enter(auth, {}, named))).toBe(FLAVOUR === 'openbao' ? 'login-claims' : 'login-untrusted');
         expect(await codeOf(enter(auth, {}, await showing('foreign', foreign.peers[0])))).toBe('login-untrusted');
         expect(await codeOf(enter(auth))).toBe('login-untrusted');
       });

@@ -13,6 +13,7 @@ import { readCluster } from '../../../src/wallet/separation/read/cluster.ts';
 import type { Method, Session } from '../../../src/vault/peer.ts';
 import { sharedCluster } from '../../support/cluster.ts';
 import { at } from '../../support/http.ts';
+import { itOn } from '../../support/only-on.ts';
 import { PASSWORD, passwordFor } from '../../support/password.ts';
 import { sessionAt } from '../../support/session.ts';
 import { type Change, BREAKING, HARMLESS_CHANGES } from './changes.ts';
@@ -127,7 +128,7 @@ describe('what a login may do', () => {
     expect([...theirs.values()].flat().filter((words) => words !== 'deny').length).toBeGreaterThan(200);
   });
 
-  it('is so for generated changes: who is said to read the share reads it, and nobody else', async () => {
+  itOn('openbao')('is so for generated changes: who is said to read the share reads it, and nobody else', async () => {
     const reads: boolean[] = [];
     const changes: readonly Change[] = [...BREAKING, ...HARMLESS_CHANGES];
     for (let seed = 0; reads.length < 24; seed += 1) {

@@ -8,6 +8,7 @@ import { applyChanges } from '../../../vault/setup/apply.ts';
 import { type Change, findChanges } from '../../../vault/setup/changes.ts';
 import { policyText, type Resource } from '../../../vault/setup/resource.ts';
 import type { Session } from '../../../vault/peer.ts';
+import { serverCli } from '../../../vault/server-cli.ts';
 import type { RefusedLogin } from './refused-login.ts';
 import type { Administrator } from './subject.ts';
 import type { ConnectedCluster } from '../../../cli/connect-cluster.ts';
@@ -60,7 +61,7 @@ export async function requireRights(
     output.say(line);
   output.say();
   throw new QuorateError('denied', 'this login may not set up what ceremonies need; nothing was changed', {
-    hint: 'The policy above is enough: bao policy write quorate-adopt FILE, or vault policy write.',
+    hint: `The policy above is enough: ${serverCli()} policy write quorate-adopt FILE.`,
   });
 }
 
@@ -126,7 +127,7 @@ async function compare(
   } catch (error) {
     if (!isQuorateError(error, 'preflight-failed')) throw error;
     throw new QuorateError('preflight-failed', error.message, {
-      hint: 'Ceremonies need that place. A KV store of version 1 is brought to 2 by `bao kv enable-versioning quorate`; anything else has to move: bao secrets move, or bao auth move.',
+      hint: `Ceremonies need that place. A KV store of version 1 is brought to 2 by \`${serverCli()} kv enable-versioning quorate\`; anything else has to move: ${serverCli()} secrets move, or ${serverCli()} auth move.`,
     });
   }
 }

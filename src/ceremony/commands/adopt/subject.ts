@@ -8,6 +8,7 @@ import type { Unwritten } from '../../../cli/connect-cluster/unwritten.ts';
 import type { Context } from '../../../cli/context.ts';
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
 import type { Session, SealStatus } from '../../../vault/peer.ts';
+import { cliVariable, serverCli } from '../../../vault/server-cli.ts';
 
 interface SubjectValues {
   readonly cluster?: string;
@@ -101,7 +102,7 @@ export async function logInAsAdministrator(
       return { session, seal, limited: true };
     }
     throw new QuorateError('token-missing', 'adopting a cluster takes a login of its administrator', {
-      hint: 'Log in with bao login or vault login, or give --login userpass,username=NAME. VAULT_TOKEN counts too.',
+      hint: `Log in with ${serverCli()} login, or give --login userpass,username=NAME. ${cliVariable('TOKEN')} counts too.`,
     });
   }
 }
@@ -109,7 +110,7 @@ export async function logInAsAdministrator(
 function explainRefusal(error: unknown): never {
   if (!isQuorateError(error, 'denied')) throw error;
   throw new QuorateError('denied', error.message, {
-    hint: 'Was the login of ceremonies deleted, or has its secret id expired? Log in as an administrator (bao login, vault login), and run quorate adopt: it makes it anew.',
+    hint: `The ceremony role was deleted, or its secret id has expired. Log in as an administrator (${serverCli()} login), and run quorate adopt to create it again.`,
   });
 }
 
@@ -118,7 +119,7 @@ type Surveys = Awaited<ReturnType<typeof surveyPeers>>;
 function notOpen(surveys: Surveys): QuorateError {
   if (surveys.some(({ state }) => state === 'sealed')) {
     return new QuorateError('sealed', 'the cluster is sealed', {
-      hint: 'Unseal it first, with bao or vault operator unseal, or with quorate unseal. Then run this again.',
+      hint: `Unseal it first, with ${serverCli()} operator unseal or quorate unseal. Then run this again.`,
     });
   }
   if (surveys.some(({ state }) => state === 'uninitialised')) {

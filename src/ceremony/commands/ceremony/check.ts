@@ -70,11 +70,15 @@ export const command = defineCommand({
 
 function findingLines(findings: readonly Finding[], paint: Paint): string[] {
   if (findings.length === 0) return [];
+  const verdict = (ok: boolean): string => (ok ? paint.good('ok  ') : paint.bad('FAIL'));
   return [
     '',
     'Before anyone is asked',
-    ...findings.flatMap(({ ok, code, finding, mend }) => [
-      ...hangingLines(`  ${ok ? paint.good('ok  ') : paint.bad('FAIL')}  `, `${finding}${ok ? '' : ` (${code})`}`),
+    ...findings.flatMap(({ ok, code, finding, mend, notice }) => [
+      ...hangingLines(
+        `  ${notice === true ? paint.warn('note') : verdict(ok)}  `,
+        `${finding}${ok ? '' : ` (${code})`}`,
+      ),
       ...(ok || mend === undefined ? [] : wrapLines(mend, 80, '        ')),
     ]),
   ];

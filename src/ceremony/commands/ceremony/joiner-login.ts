@@ -1,10 +1,10 @@
 import { openTicket } from '../../remote/joining/ticket.ts';
-import { isOpenToAnybody } from '../../remote/open-to-anybody.ts';
 import type { CeremonyLogin, Context } from '../../../cli/context.ts';
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
 import type { Secret } from '../../../core/secret.ts';
 import type { Purpose } from '../../../vault/flavour.ts';
 import type { Peer } from '../../../vault/peer.ts';
+import { isOpenToAnybody } from '../../../vault/unauthenticated.ts';
 import type { ConnectedCluster } from '../../../cli/connect-cluster.ts';
 
 /** Whose ticket it is, for which ceremony. */

@@ -2,7 +2,6 @@ import { readdir, stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { type Invitation, parseInvitation } from '../../remote/invitation.ts';
 import { renderTicket } from '../../remote/joining/ticket.ts';
-import { isOpenToAnybody } from '../../remote/open-to-anybody.ts';
 import { endTickets, issueTicket, roleName, writePolicy } from '../../remote/tickets.ts';
 import { activePeer } from '../../leadership.ts';
 import { composedName } from '../../names.ts';
@@ -14,6 +13,7 @@ import { isQuorateError, QuorateError } from '../../../core/errors.ts';
 import { fillExclusive, readText } from '../../../core/files/files.ts';
 import { shownPath } from '../../../core/layout.ts';
 import type { Session } from '../../../vault/peer.ts';
+import { isOpenToAnybody } from '../../../vault/unauthenticated.ts';
 import { defineCommand, type OptionValues } from '../../../cli/command.ts';
 
 const MINUTES = 120;

@@ -44,8 +44,7 @@ export function rosterStep(script: InitScript): Step {
     async run(run) {
       const [peer] = run.cluster.peers;
       const seal = await peer?.sealStatus({ signal: run.signal });
-      if (seal?.clusterId === undefined)
-        throw new QuorateError('sealed', 'the first peer does not tell its cluster id');
+      if (seal?.sealed !== false) throw new QuorateError('sealed', 'the first peer does not tell its cluster id');
       await keepRoster(run, rosterOfProofs(script, run, seal.recoverySeal, seal.clusterId));
     },
   };

@@ -6,6 +6,7 @@ import { wholeNumber } from '../../../cli/whole-number.ts';
 import { isPinnedKey } from '../../shares/signing.ts';
 import { isWalletName } from '../../shares/statement.ts';
 import { type KnownWallet, nodeOf, type NodeValues } from './wallet.ts';
+import { cliVariable } from '../../../vault/server-cli.ts';
 
 /** The options that say without a quorate.yaml what a node needs to know of its wallet. */
 export const givenOptions = {
@@ -70,7 +71,8 @@ export function givenWallet(context: Context, name: string, values: GivenValues)
     throw new QuorateError('usage', '--mount takes the name of a mount: letters, digits, dots and dashes');
   }
   const address = values.address ?? wordsOf(env['BAO_ADDR'] ?? env['VAULT_ADDR']);
-  if (address.length === 0) throw new QuorateError('usage', 'which server? Give --address, or set BAO_ADDR');
+  if (address.length === 0)
+    throw new QuorateError('usage', `which server? Give --address, or set ${cliVariable('ADDR')}`);
   const login = values.login ?? env['QUORATE_LOGIN'];
   const { ca, pin, namespace } = values;
   const clusterId = values['cluster-id'] ?? env['QUORATE_CLUSTER_ID'];

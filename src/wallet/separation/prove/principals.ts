@@ -6,6 +6,7 @@ import type { Evaluator } from './evaluator.ts';
 import { entityLogins } from './logins.ts';
 import { type Whom, whomOfEntity, whomOfGroup, whomOfRole, whomOfToken } from './who.ts';
 import { keysOf, nameOf, type PlacedRole, type PolicyKey, type World, type Credential } from './world.ts';
+import { serverCli } from '../../../vault/server-cli.ts';
 
 type PrincipalKind = 'root' | 'token' | 'role' | 'user' | 'entity' | 'group';
 
@@ -96,7 +97,7 @@ function tokens(world: World, byNodes: ReadonlyMap<string, Whom>): readonly Prin
       name: `${root ? 'root ' : ''}token ${accessor}${display}${more}`,
       credentials: [credential],
       whom: node ?? (owner === undefined ? whomOfToken(world, first?.accessor ?? '') : whomOfEntity(world, owner)),
-      fix: `revoke it: bao token revoke -accessor ${first?.accessor ?? 'ACCESSOR'}`,
+      fix: `revoke it: ${serverCli(world.export.flavour)} token revoke -accessor ${first?.accessor ?? 'ACCESSOR'}`,
     };
   });
 }

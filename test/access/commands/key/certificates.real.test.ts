@@ -1,3 +1,4 @@
+// Servers: openbao, vault, vault-1.21
 import { execFile } from 'node:child_process';
 import { readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';

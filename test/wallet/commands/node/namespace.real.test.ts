@@ -1,3 +1,4 @@
+// Servers: openbao (the free edition of Vault has no namespaces)
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { atOnce } from '../../../../src/core/at-once.ts';
 import type { Session } from '../../../../src/vault/peer.ts';
-import { baoBinary } from '../../../support/server.ts';
+import { serverVariable } from '../../../support/server.ts';
 import { sharedCluster, temporaryFolder } from '../../../support/cluster.ts';
 import { at } from '../../../support/http.ts';
 import { type Ended, quorate } from '../../../support/quorate.ts';
@@ -15,7 +15,7 @@ const shared = sharedCluster({ peers: 1 });
 let folder: string;
 
 const run = async (...args: readonly string[]): Promise<Ended> =>
-  quorate(args, { cwd: folder, launcher: true, env: { QUORATE_BAO: await baoBinary() } });
+  quorate(args, { cwd: folder, launcher: true, env: await serverVariable() });
 
 let root: Session;
 /** On connections that are kept, as there is so much to write. */

@@ -1,4 +1,4 @@
-// Servers: vault
+// Servers: vault (the tests beside this file cover OpenBao)
 import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';

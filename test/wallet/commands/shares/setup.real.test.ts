@@ -155,7 +155,7 @@ describe('shares setup', () => {
   });
 
   it('refuses one cluster under two addresses, unless that is accepted, and one place always', async () => {
-    const { cluster, rootToken } = shared().clusters.north;
+    const { cluster } = shared().clusters.north;
     const port = String(cluster.peers[0]?.port);
     const again = { ca: cluster.caFile, peers: [{ name: 'x', address: `https://localhost:${port}` }] };
     const south = { ...again, auth: { method: 'token-file', file: 'north.token' } };
@@ -171,6 +171,12 @@ describe('shares setup', () => {
     const same = { cluster: 'north' };
     await shared().describe({ nodes: { south: same }, wallet: { 'accept-shared-root': true } });
     expect(errorCode(await setup('--check'))).toBe('policy');
+    await shared().describe();
+  });
+
+  itOn('openbao')('sets a node up in a namespace', async () => {
+    const { cluster, rootToken } = shared().clusters.north;
+    const same = { cluster: 'north' };
     await callPeer(cluster, 0, 'POST', 'sys/namespaces/inner', { token: rootToken });
     await shared().describe({
       nodes: { south: { ...same, namespace: 'inner' } },
@@ -184,7 +190,7 @@ describe('shares setup', () => {
   });
 
   itOn('vault')('refuses a server that ignores the namespace', async () => {
-    const { cluster, rootToken } = await initialisedCluster({ peers: 1, flavour: 'vault' });
+    const { cluster, rootToken } = await initialisedCluster({ peers: 1 });
     await writeFile(join(shared().folder, 'vault.token'), rootToken, { mode: 0o600 });
     const south = {
       ca: cluster.caFile,

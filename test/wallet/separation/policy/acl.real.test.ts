@@ -7,6 +7,7 @@ import { atOnce } from '../../../../src/core/at-once.ts';
 import type { Method, Session } from '../../../../src/vault/peer.ts';
 import { sharedCluster } from '../../../support/cluster.ts';
 import { at } from '../../../support/http.ts';
+import { FLAVOUR } from '../../../support/server.ts';
 import { sessionAt } from '../../../support/session.ts';
 import { policy, requestPath } from './random.ts';
 
@@ -49,12 +50,12 @@ function weSay(texts: readonly string[], paths: readonly string[], namespace = '
 describe('the precedence of policies', () => {
   beforeAll(async () => {
     root = sessionAt(live());
-    await ask('POST', 'sys/namespaces/team');
+    if (FLAVOUR === 'openbao') await ask('POST', 'sys/namespaces/team');
   });
 
   it('is the one of the server, for random policies and paths', async () => {
     const texts = fc.sample(policy, { numRuns: POLICIES, seed: 20_270_112 });
-    const namespaces = [undefined, 'team'];
+    const namespaces = FLAVOUR === 'openbao' ? [undefined, 'team'] : [undefined];
     // A server on a busy machine resets some of a hundred connections that come at once.
     await atOnce([...texts.entries()], 8, async ([index, text]) => {
       for (const one of namespaces) await ask('POST', `sys/policies/acl/case-${index}`, { policy: text }, one);

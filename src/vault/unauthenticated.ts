@@ -1,6 +1,6 @@
-import type { Purpose } from '../../vault/flavour.ts';
-import type { Peer } from '../../vault/peer.ts';
-import { refusal } from '../../vault/refusal.ts';
+import { isLegacyEndpoint, type Purpose } from './flavour.ts';
+import type { Peer } from './peer.ts';
+import { refusal } from './refusal.ts';
 
 /**
  * Whether the server takes shares for an operation without a token. HashiCorp Vault does before 2.0, and later where its
@@ -8,10 +8,10 @@ import { refusal } from '../../vault/refusal.ts';
  * and `sys/generate-root-token`. In a namespace nobody does anything without one.
  * @throws QuorateError as a request does; `server-error`.
  */
-export async function isOpenToAnybody(peer: Peer, purpose: Purpose, signal: AbortSignal): Promise<boolean> {
+export async function isOpenToAnybody(peer: Peer, purpose: Purpose, signal?: AbortSignal): Promise<boolean> {
   if (peer.namespace !== '') return false;
   const endpoint = await peer.endpoint(purpose);
-  if (!LEGACY.test(endpoint)) return false;
+  if (!isLegacyEndpoint(endpoint)) return false;
   const path = `${endpoint}/${purpose === 'generate-root' ? 'attempt' : 'init'}`;
   const anonymous = peer.session();
   const reply = await anonymous.request('GET', path, undefined, { signal });
@@ -21,5 +21,3 @@ export async function isOpenToAnybody(peer: Peer, purpose: Purpose, signal: Abor
   if (reply.status === 200 || reply.status === 400) return true;
   throw refusal(peer.name, `GET ${path}`, reply);
 }
-
-const LEGACY = /^sys\/(?:rekey|rekey-recovery-key|generate-root)$/;
