@@ -1,11 +1,13 @@
 import { isQuorateError, QuorateError } from '../core/errors.ts';
 import type { Reply, Session } from '../vault/peer.ts';
 import type { Run } from './kind.ts';
-import { recordAuditHashes } from './record/audit/hashes.ts';
+import { recordAuditHashes, recordReplyHashes } from './record/audit/hashes.ts';
 import type { RecordLine } from './record/events.ts';
 import { payloadOf } from '../vault/responses.ts';
 import { makeOtp } from './root-generation/otp.ts';
 import { rootTokens } from './root-generation/tokens.ts';
+import { requestStart } from './quorum/answers.ts';
+import type { Purpose } from '../vault/flavour.ts';
 
 /**
  * Proves that a login can start a rotation of the root key (or of the recovery key, under an auto-unseal seal) and the
@@ -15,10 +17,11 @@ import { rootTokens } from './root-generation/tokens.ts';
  * @throws QuorateError `no-way-back` when either cannot be started, `server-error` when one could not be cancelled.
  */
 export async function proveWayBack(run: Run, session: Session, recoverySeal: boolean): Promise<void> {
-  const rotate = await session.peer.endpoint(recoverySeal ? 'rotate-recovery-key' : 'rotate-root-key');
+  const purpose = recoverySeal ? 'rotate-recovery-key' : 'rotate-root-key';
   await startAndCancel(run, session, {
     what: recoverySeal ? 'a rotation of the recovery key' : 'a rotation of the root key',
-    path: `${rotate}/init`,
+    purpose,
+    path: `${await session.peer.endpoint(purpose)}/init`,
     // Verification is asked for, so that even a rotation that ran to its end would change nothing.
     body: () => ({ secret_shares: 1, secret_threshold: 1, require_verification: true }),
   });
@@ -29,6 +32,7 @@ export async function proveWayBack(run: Run, session: Session, recoverySeal: boo
   try {
     await startAndCancel(run, session, {
       what: 'the generation of a root token',
+      purpose: 'generate-root',
       path: attempt,
       body: () => ({ otp }),
     });
@@ -48,11 +52,12 @@ export function wayBackProved(events: readonly RecordLine[]): boolean {
 
 interface Start {
   readonly what: string;
+  readonly purpose: Purpose;
   readonly path: string;
   readonly body: () => unknown;
 }
 
-async function startAndCancel(run: Run, session: Session, { what, path, body }: Start): Promise<void> {
+async function startAndCancel(run: Run, session: Session, { what, purpose, path, body }: Start): Promise<void> {
   const before = await mustRead(session, path);
   if (before['started'] === true && interrupted(run, what) && before['progress'] === 0) {
     await cancel(session, path, before);
@@ -64,7 +69,7 @@ async function startAndCancel(run: Run, session: Session, { what, path, body }: 
   }
   await run.record({ event: 'note', text: trial(what) });
   let lost: QuorateError | undefined;
-  const started = await session.request('PUT', path, body()).catch((error: unknown) => {
+  const started = await requestStart(session, path, body()).catch((error: unknown) => {
     if (!isQuorateError(error)) throw error;
     lost = error;
     return undefined;
@@ -77,7 +82,10 @@ async function startAndCancel(run: Run, session: Session, { what, path, body }: 
   const after = await mustRead(session, path);
   const gone = after['started'] !== true;
   // No other login is sure to be there while a cluster is new.
-  if (nonce !== undefined) await recordAuditHashes(run, { nonce }, () => session.at(session.peer));
+  if (nonce !== undefined && started !== undefined) {
+    await recordAuditHashes(run, { nonce }, () => session.at(session.peer));
+    await recordReplyHashes(run, session, { purpose, nonce, replyText: started.text });
+  }
   await run.record({
     event: 'capability.proved',
     what,
@@ -113,7 +121,7 @@ function interrupted(run: Run, what: string): boolean {
   return begun > run.events.findLastIndex((one) => one.event === 'capability.proved' && one.what === what);
 }
 
-/** Later releases of HashiCorp Vault want the nonce with it; the others do not look. */
+/** Vault needs the nonce to cancel a rekey from 1.20 on; the other servers ignore it. */
 async function cancel(session: Session, path: string, running: Readonly<Record<string, unknown>>): Promise<Reply> {
   const { nonce } = running;
   return session.request('DELETE', path, typeof nonce === 'string' && nonce !== '' ? { nonce } : undefined);

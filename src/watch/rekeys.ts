@@ -2,21 +2,24 @@ import { isQuorateError } from '../core/errors.ts';
 import type { PeerSurvey } from '../ceremony/survey.ts';
 import type { Beside } from './follow/follow.ts';
 import { rekeyEntry } from './server-log.ts';
+import { isOlderThan } from '../vault/flavour.ts';
 
 const TIMEOUT = 5000;
+/** Each refusal is an entry in the audit log. A SIGHUP can open the endpoint, so the question is repeated. */
+const ASK_AFTER_REFUSAL_MS = 300_000;
 
 /**
- * Asks HashiCorp Vault all the time whether somebody rotates its key shares, which it writes into no audit log (observed on
- * 1.14). One that began and ended between two questions is not seen: the server's own log has it.
+ * Polls Vault for a rekey that needs no token, which it writes into no audit log: all do before 2.0, and later with
+ * `enable_unauthenticated_access`. A rekey that began and ended between two polls is only in the server's own log.
  */
 export class Rekeys {
   readonly #signal: AbortSignal;
   readonly #sayUnseen: (peer: string) => void;
   #leader: PeerSurvey | undefined;
   #last = '';
-  #isUnseen = false;
+  #refusal: { readonly peer: string; readonly at: number } | undefined;
 
-  /** @param sayUnseen hears once of a server that does not answer without a login. */
+  /** @param sayUnseen called once for a Vault 1 that cannot be polled, as behind a proxy that blocks the path. */
   constructor(signal: AbortSignal, sayUnseen: (peer: string) => void) {
     this.#signal = signal;
     this.#sayUnseen = sayUnseen;
@@ -28,8 +31,10 @@ export class Rekeys {
   }
 
   readonly beside: Beside = async (watcher, now) => {
-    if (this.#leader === undefined || this.#isUnseen || this.#signal.aborted) return;
-    const nonce = await this.#nonceAt(this.#leader);
+    if (this.#leader === undefined || this.#signal.aborted) return;
+    // The setting counts on the active node only.
+    if (this.#refusal?.peer === this.#leader.peer.name && now - this.#refusal.at < ASK_AFTER_REFUSAL_MS) return;
+    const nonce = await this.#nonceAt(this.#leader, now);
     if (nonce === undefined || nonce === this.#last) return;
     this.#last = nonce;
     // As if it were in the audit log: the record of its ceremony explains it there, too.
@@ -37,16 +42,17 @@ export class Rekeys {
   };
 
   /** Of the rotation that is under way. */
-  async #nonceAt({ peer, seal }: PeerSurvey): Promise<string | undefined> {
+  async #nonceAt({ peer, seal }: PeerSurvey, now: number): Promise<string | undefined> {
     const path = seal?.recoverySeal === true ? 'sys/rekey-recovery-key/init' : 'sys/rekey/init';
     const session = peer.session();
     try {
       const options = { timeout: TIMEOUT, signal: this.#signal, impatient: true };
       const reply = await session.request('GET', path, undefined, options);
       if (reply.status === 403) {
-        // Asked on, it might write each refusal into its audit log.
-        this.#isUnseen = true;
-        this.#sayUnseen(peer.name);
+        // A refusal by Vault 2 itself means that rekeys need a token, and are in the audit log.
+        const isAudited = reply.errors.includes('permission denied') && !isOlderThan(seal?.version ?? '', '2.0');
+        if (!isAudited && this.#refusal === undefined) this.#sayUnseen(peer.name);
+        this.#refusal = { peer: peer.name, at: now };
       }
       const { started, nonce } = (reply.status === 200 ? reply.body : {}) as Readonly<Record<string, unknown>>;
       return started === true && typeof nonce === 'string' ? nonce : undefined;

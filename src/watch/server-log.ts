@@ -9,8 +9,8 @@ const REKEY =
 export const isServerLine = (line: Buffer): boolean => SERVER_LINE.test(line.toString('latin1', 0, 200));
 
 /**
- * HashiCorp Vault writes a rotation of its key shares into no audit log, but into its own (1.14): as the entry that an
- * audit log would have. Undefined for all other lines.
+ * Vault writes a rekey that needs no token into no audit log, but into its own. Returns it as the entry that an audit log
+ * would have. Undefined for all other lines.
  */
 export function rekeyIn(line: Buffer): AuditEntry | undefined {
   if (!line.includes('rekey initialized')) return undefined;

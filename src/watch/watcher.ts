@@ -1,3 +1,5 @@
+import { loggedCall } from '../ceremony/record/audit/logged.ts';
+import { OperationTracker } from '../ceremony/record/audit/operation-tracker.ts';
 import { type AuditEntry, isHandedOn } from '../vault/audit-entry.ts';
 import { Alerts } from './alerts.ts';
 import type { Alert, Finding } from './finding.ts';
@@ -11,6 +13,10 @@ import type { Rule, Source } from './rule.ts';
 export const CANARY = 'sys/internal/ui/mounts/quorate-watch-';
 
 export const isCanary = ({ request }: AuditEntry): boolean => request.path.startsWith(CANARY);
+
+const VAULT_OPERATION = /^sys\/(?:rekey|rekey-recovery-key|generate-root)\//;
+/** The key of the tracker's state among those of the rules; no rule's name has a space. */
+const OPERATIONS = 'operation starts';
 
 /** What a watcher knows, as JSON. */
 export interface Memory {
@@ -34,6 +40,7 @@ export class Watcher {
   readonly #all: readonly Rule[];
   readonly #ofCanaries: readonly Rule[];
   readonly #alerts: Alerts;
+  readonly #operations = new OperationTracker();
   readonly #isExpected: (finding: Finding) => boolean;
   readonly #isRecorded: (finding: Finding, entry: AuditEntry) => boolean;
   readonly #tell: (alert: Alert) => void;
@@ -46,19 +53,27 @@ export class Watcher {
     this.#isRecorded = isRecorded;
     this.#tell = tell;
     this.#alerts = new Alerts(memory?.alerts);
+    this.#operations.restore(memory?.rules[OPERATIONS]);
     for (const [name, rule] of Object.entries(rules)) {
       if (memory?.rules[name] !== undefined) rule.restore?.(memory.rules[name]);
     }
   }
 
-  see({ entry, at }: Timed, source: Source): void {
-    if (isHandedOn(entry)) return;
+  see({ entry: logged, at }: Timed, source: Source): void {
+    if (isHandedOn(logged)) return;
+    const entry = this.#withOperationStart(logged, source);
     // Quorate's own requests are nobody's refused calls.
     const rules = isCanary(entry) ? this.#ofCanaries : this.#all;
     const report = (finding: Finding): void => {
       if (!this.#isRecorded(finding, entry)) this.report(finding);
     };
     for (const rule of rules) rule.see(entry, at, report, source);
+  }
+
+  #withOperationStart(entry: AuditEntry, { log }: Source): AuditEntry {
+    const call = VAULT_OPERATION.test(entry.request.path) ? loggedCall(entry) : undefined;
+    const operationStart = call === undefined ? undefined : this.#operations.track(call, log);
+    return operationStart === undefined ? entry : { ...entry, operationStart };
   }
 
   readonly report = (finding: Finding): void => {
@@ -82,7 +97,8 @@ export class Watcher {
   }
 
   save(): Memory {
-    const rules = Object.entries(this.#rules).map(([name, rule]) => [name, rule.save?.()] as const);
+    const remembering: Record<string, Pick<Rule, 'save'>> = { ...this.#rules, [OPERATIONS]: this.#operations };
+    const rules = Object.entries(remembering).map(([name, rule]) => [name, rule.save?.()] as const);
     return { alerts: this.#alerts.open, rules: Object.fromEntries(rules.filter(([, saved]) => saved !== undefined)) };
   }
 }

@@ -6,11 +6,11 @@ import { makeRules } from '../../src/watch/rules.ts';
 import { Watcher } from '../../src/watch/watcher.ts';
 
 /** A leading HashiCorp Vault that answers so. */
-const leading = (answer: () => Pick<Reply, 'status' | 'body'>): PeerSurvey =>
+const leading = (answer: () => Reply): PeerSurvey =>
   ({
     peer: { name: 'vault-1', session: () => ({ request: () => Promise.resolve(answer()), close: () => undefined }) },
     state: 'active',
-    seal: { flavour: 'vault', recoverySeal: false },
+    seal: { flavour: 'vault', version: '2.0.1', recoverySeal: false },
   }) as unknown as PeerSurvey;
 
 it('tells of each rotation once, and no longer asks a server that wants a login', async () => {
@@ -18,12 +18,26 @@ it('tells of each rotation once, and no longer asks a server that wants a login'
   const unseen: string[] = [];
   const watcher = new Watcher({ rules: makeRules(), tell: ({ finding }) => told.push(finding.what) });
   const rekeys = new Rekeys(new AbortController().signal, (name) => unseen.push(name));
-  let reply: Pick<Reply, 'status' | 'body'> = { status: 200, body: { started: true, nonce: 'a' } };
+  let reply: Reply = { status: 200, body: { started: true, nonce: 'a' }, errors: [] };
   let asked = 0;
   rekeys.meet([leading(() => ((asked += 1), reply))]);
   for (let time = 0; time < 3; time += 1) await rekeys.beside(watcher, Date.now());
   expect([told, watcher.open[0]?.count]).toEqual([['rotation of the root key, or drill: update sys/rekey/init'], 1]);
-  reply = { status: 403, body: null };
+  reply = { status: 403, body: null, errors: [] };
   for (let time = 0; time < 3; time += 1) await rekeys.beside(watcher, Date.now());
   expect([asked, unseen]).toEqual([4, ['vault-1']]);
+});
+
+it('takes a refusal by Vault 2 for an audited rekey, and asks again later, as a SIGHUP may open the endpoint', async () => {
+  const unseen: string[] = [];
+  const watcher = new Watcher({ rules: makeRules(), tell: () => undefined });
+  const rekeys = new Rekeys(new AbortController().signal, (name) => unseen.push(name));
+  let reply: Reply = { status: 403, body: null, errors: ['permission denied'] };
+  rekeys.meet([leading(() => reply)]);
+  await rekeys.beside(watcher, 0);
+  reply = { status: 200, body: { started: true, nonce: 'a' }, errors: [] };
+  await rekeys.beside(watcher, 1000);
+  expect([unseen, watcher.open]).toEqual([[], []]);
+  await rekeys.beside(watcher, 300_000);
+  expect(watcher.open).toHaveLength(1);
 });

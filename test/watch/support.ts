@@ -3,7 +3,6 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { beforeAll, expect } from 'vitest';
 import { defined } from '../../src/core/defined.ts';
-import type { Flavour } from '../../src/vault/flavour.ts';
 import { callPeer, type LiveCluster, sharedCluster, temporaryFolder } from '../support/cluster.ts';
 import { at } from '../support/http.ts';
 import { mountKv } from '../support/kv.ts';
@@ -37,14 +36,6 @@ export function callerOf({ cluster, rootToken }: LiveCluster, peer = 0): Call {
   };
 }
 
-/** OpenBao has an audit device by its configuration. */
-export async function startAuditing(live: LiveCluster): Promise<void> {
-  if (live.cluster.flavour !== 'vault') return;
-  for (const { auditFile } of live.cluster.peers) {
-    await callerOf(live)('PUT', 'sys/audit/main', { body: { type: 'file', options: { file_path: auditFile } } });
-  }
-}
-
 /** A server whose audit log is on, with people who log in by their passwords. */
 interface Audited {
   readonly live: LiveCluster;
@@ -54,11 +45,10 @@ interface Audited {
 }
 
 /** One for all tests of a `describe`, with KV stores at these mounts. */
-export function auditedServer(flavour: Flavour, mounts: readonly string[] = []): () => Audited {
-  const shared = sharedCluster({ flavour, peers: 1 });
+export function auditedServer(mounts: readonly string[] = []): () => Audited {
+  const shared = sharedCluster({ peers: 1 });
   let admin = '';
   beforeAll(async () => {
-    await startAuditing(shared());
     await callerOf(shared())('POST', 'sys/auth/userpass', { body: { type: 'userpass' } });
     for (const mount of mounts) await mountKv(shared(), mount);
     admin = await addUser(shared(), 'ada', ADMIN);

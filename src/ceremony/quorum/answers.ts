@@ -71,6 +71,21 @@ export async function lookAt(session: Session, path: string, timeout?: number): 
   return status.started ? status : undefined;
 }
 
+/** The reply to the start of an operation. It holds no secret, as quorate always supplies the OTP. */
+export interface StartReply extends Reply {
+  /** The body, byte for byte, for `recordReplyHashes`. */
+  readonly text: string;
+}
+
+/** @throws QuorateError as `Session.request`. */
+export async function requestStart(session: Session, path: string, body: unknown): Promise<StartReply> {
+  let text = '';
+  const onRaw = (bytes: Uint8Array): void => {
+    text = new TextDecoder().decode(bytes);
+  };
+  return { ...(await session.request('PUT', path, body, { onRaw })), text };
+}
+
 /** Whether a start was refused because another operation is under way; HashiCorp Vault: `rekey already in progress`. */
 export function isTaken(reply: Reply): boolean {
   return reply.status === 400 && says(reply, ['already in progress']);

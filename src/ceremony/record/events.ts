@@ -154,7 +154,7 @@ const EVENTS = {
   /** `asking`: somebody left at a question. */
   'error': v.strictObject({ step, code: line, message: spoken, asking: v.optional(v.boolean()) }),
   /** By these a resumed ceremony knows how far it got. Notes are for people alone. */
-  'lock': v.strictObject({ step, state: v.picklist(['taken', 'released', 'lost']) }),
+  'lock': v.strictObject({ step, state: v.picklist(['taken', 'uncertain', 'released', 'lost']) }),
   /** Before the request, so that an operation whose reply was lost is known as this ceremony's. */
   'operation.starting': v.strictObject({ step, operation }),
   /** Somebody else had one under way: what is found later is theirs. */
@@ -175,12 +175,14 @@ const EVENTS = {
   'quorum.unproved': v.strictObject({ step }),
   /**
    * What the server's audit devices write in place of a nonce, or of a root token's accessor, by the name of the device;
-   * and why some or all are missing.
+   * and why some or all are missing. With `of: 'reply'`, the HMACs are of the reply that started the operation with this
+   * nonce, which Vault 2 logs in place of the nonce.
    */
   'audit.hashes': v.strictObject({
     step,
     nonce: v.optional(line),
     accessor: v.optional(line),
+    of: v.optional(v.literal('reply')),
     hashes: v.record(line, hmac),
     missing: v.optional(v.picklist(['no audit device', 'no login', 'denied', 'no answer'])),
   }),

@@ -4,9 +4,10 @@ import type { Reply, Session } from '../../vault/peer.ts';
 import { refusal } from '../../vault/refusal.ts';
 import type { Run } from '../kind.ts';
 import { payloadOf } from '../../vault/responses.ts';
-import { isTaken, type OperationStatus, readStatus } from '../quorum/answers.ts';
+import { isTaken, type OperationStatus, readStatus, requestStart } from '../quorum/answers.ts';
 import { cancelOperation } from '../quorum/server-operation.ts';
 import { isOwn, recordStart } from '../quorum/started.ts';
+import { recordReplyHashes } from '../record/audit/hashes.ts';
 
 /** `generate-root-token/attempt` (OpenBao) or `generate-root/attempt` (Vault). */
 export interface AttemptStatus extends OperationStatus {
@@ -28,7 +29,7 @@ export async function readAttempt(session: Session): Promise<AttemptStatus> {
 export async function startAttempt(run: Run, session: Session, otp: Secret): Promise<AttemptStatus> {
   const path = await attemptPath(session);
   const reply = await recordStart(run, 'root-token', async () => {
-    const answer = await session.request('PUT', path, { otp }).catch(async (error: unknown) => {
+    const answer = await requestStart(session, path, { otp }).catch(async (error: unknown) => {
       if (!isQuorateError(error)) throw error;
       const { started, nonce, progress } = await readAttempt(session);
       if (started && isOwn(run.events, nonce, progress)) await cancelAttempt(session, nonce);
@@ -47,7 +48,10 @@ export async function startAttempt(run: Run, session: Session, otp: Secret): Pro
     expected: { started: true },
     actual: { started: status.started, nonce: status.nonce, required: status.required },
   });
-  if (ours) return status;
+  if (ours) {
+    await recordReplyHashes(run, session, { purpose: 'generate-root', nonce: status.nonce, replyText: reply.text });
+    return status;
+  }
   await cancelAttempt(session, status.nonce);
   throw new QuorateError('server-response', `${session.peer.name} did not start the generation that was asked for`);
 }

@@ -2,7 +2,7 @@ import { QuorateError } from '../../core/errors.ts';
 import type { Method, Reply, Session } from '../../vault/peer.ts';
 import { refusal } from '../../vault/refusal.ts';
 import { payloadOf } from '../../vault/responses.ts';
-import { isTaken, lookAt, type OperationStatus, readStatus } from '../quorum/answers.ts';
+import { isTaken, lookAt, type OperationStatus, readStatus, requestStart } from '../quorum/answers.ts';
 import { cancelOperation } from '../quorum/server-operation.ts';
 
 export type RotationPurpose = 'rotate-root-key' | 'rotate-recovery-key';
@@ -31,15 +31,17 @@ interface Backup {
  */
 export class RotationOperation {
   readonly session: Session;
+  readonly purpose: RotationPurpose;
   readonly path: string;
 
-  private constructor(session: Session, path: string) {
+  private constructor(session: Session, purpose: RotationPurpose, path: string) {
+    this.purpose = purpose;
     this.session = session;
     this.path = path;
   }
 
   static async on(session: Session, purpose: RotationPurpose): Promise<RotationOperation> {
-    return new RotationOperation(session, await session.peer.endpoint(purpose));
+    return new RotationOperation(session, purpose, await session.peer.endpoint(purpose));
   }
 
   get peer(): string {
@@ -55,18 +57,18 @@ export class RotationOperation {
    * @throws QuorateError as `status`, and what a lost reply throws: then `status` tells; `ceremony-locked` where one is
    *   under way already, and nothing was started.
    */
-  async start(request: RotationRequest): Promise<OperationStatus> {
+  async start(request: RotationRequest): Promise<OperationStatus & { readonly replyText: string }> {
     const { shares, threshold, pgpKeys, backup, issuesNothing } = request;
     const issuing = issuesNothing === true ? {} : { pgp_keys: pgpKeys, backup, require_verification: true };
     const body = { secret_shares: shares, secret_threshold: threshold, ...issuing };
     const path = `${this.path}/init`;
-    const reply = await this.session.request('PUT', path, body);
+    const reply = await requestStart(this.session, path, body);
     if (isTaken(reply)) {
       throw new QuorateError('ceremony-locked', `somebody has started another operation on ${this.peer} meanwhile`, {
         hint: 'Nothing of it was cancelled. Find out who, and resume the ceremony when they are done.',
       });
     }
-    return readStatus(this.#accepted('PUT', path, reply));
+    return { ...readStatus(this.#accepted('PUT', path, reply)), replyText: reply.text };
   }
 
   /** As `cancelOperation`, its verification included; the old shares stay valid. */

@@ -10,6 +10,7 @@ import type { OperationStatus } from '../quorum/answers.ts';
 import { isOwn, recordStart } from '../quorum/started.ts';
 import { sweep } from './sweep.ts';
 import type { Started } from './collect.ts';
+import { recordReplyHashes } from '../record/audit/hashes.ts';
 
 const TRIES = 4;
 const AFTER_CHANGE = 2000;
@@ -104,7 +105,7 @@ async function start(
   request: RotationRequest,
 ): Promise<string> {
   await leadership.check(run);
-  const { nonce, shares, threshold } = await recordStart(run, use, () => operation.start(request));
+  const { nonce, shares, threshold, replyText } = await recordStart(run, use, () => operation.start(request));
   if (nonce === '' || shares !== request.shares || threshold !== request.threshold) {
     throw new QuorateError('server-response', `${operation.peer} started another operation than was asked for`);
   }
@@ -115,5 +116,6 @@ async function start(
     expected: { started: true, shares: request.shares, threshold: request.threshold },
     actual: { started: true, shares, threshold, nonce, for: use },
   });
+  await recordReplyHashes(run, operation.session, { purpose: operation.purpose, nonce, replyText });
   return nonce;
 }

@@ -1,3 +1,4 @@
+// Servers: openbao, vault, vault-1.21
 import { copyFileSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
@@ -8,9 +9,9 @@ import { type Ended, errorCode, quorate, startQuorate } from '../../support/quor
 import { ceremonyToken, quorumCeremony } from '../../support/quorum.ts';
 import { planOf } from '../../support/root-token.ts';
 import { prepareRotation, rosterOf } from '../../support/rotation.ts';
-import { FLAVOUR, SERVER } from '../../support/server.ts';
+import { PATHS, SERVER, UNAUTHENTICATED_ACCESS } from '../../support/server.ts';
 import { waitUntil } from '../../support/wait.ts';
-import { callerOf, startAuditing, type Told, toldBy } from '../support.ts';
+import { callerOf, type Told, toldBy } from '../support.ts';
 
 describe(`quorate watch, with ceremonies on ${SERVER}`, () => {
   describe('that are recorded', () => {
@@ -18,7 +19,6 @@ describe(`quorate watch, with ceremonies on ${SERVER}`, () => {
 
     it('is silent about a root token by ceremony, and tells of one that somebody starts by hand', async () => {
       const live = shared();
-      await startAuditing(live);
       const token = await ceremonyToken(live);
       const [one = '', two = ''] = live.shares;
       const [peer] = live.cluster.peers;
@@ -38,7 +38,7 @@ describe(`quorate watch, with ceremonies on ${SERVER}`, () => {
         folder,
       });
       await root.start();
-      const path = FLAVOUR === 'openbao' ? 'sys/generate-root-token/attempt' : 'sys/generate-root/attempt';
+      const path = `${PATHS.generateRoot}/attempt`;
       await callerOf(live)('PUT', path, { body: {}, token });
       await callerOf(live)('DELETE', path, { token });
       await waitUntil('it tells of the one by hand', () => told.length > 0);
@@ -56,13 +56,12 @@ describe(`quorate watch, with ceremonies on ${SERVER}`, () => {
 });
 
 describeOn('vault')('quorate watch, with the log of HashiCorp Vault itself', () => {
-  const shared = sharedCluster({ flavour: 'vault', peers: 1 });
+  const shared = sharedCluster({ peers: 1, extra: UNAUTHENTICATED_ACCESS });
 
   it('tells of a rotation that no audit log has, and is silent about a drill by ceremony', async () => {
     const live = shared();
     const roster = await rosterOf(live, ['Alice', 'Bo', 'Cleo']);
-    const setting = { accepted: new Map([['audit', 'a test']]) };
-    const ceremony = await prepareRotation({ live, script: { ceremony: 'drill' }, roster, setting });
+    const ceremony = await prepareRotation({ live, script: { ceremony: 'drill' }, roster });
     const { folder: record } = await ceremony.start();
     const folder = await temporaryFolder();
     const config = `${readFileSync(live.cluster.configFile, 'utf8')}\nrecords: ${dirname(record)}\n`;

@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest';
 import { callPeer, type LiveCluster } from '../../support/cluster.ts';
 import { at } from '../../support/http.ts';
 import { PASSWORD } from '../../support/password.ts';
-import { FLAVOUR, SERVER } from '../../support/server.ts';
+import { SERVER } from '../../support/server.ts';
 import { addUser, auditedServer, briefly, foundIn, logIn } from '../support.ts';
 
 const HARMLESS = 'path "kv/data/app" { capabilities = ["read"] }';
@@ -42,7 +42,7 @@ function logInFrom({ cluster }: LiveCluster, localAddress: string, name: string)
 
 describe(`misuse by hand, in the log of ${SERVER}`, () => {
   describe('of a real server', () => {
-    const prepared = auditedServer(FLAVOUR, ['mpc', 'mpc2']);
+    const prepared = auditedServer(['mpc', 'mpc2']);
 
     it('finds who guesses a secret id, and nobody who mistypes a few times', async () => {
       const { live, call } = prepared();

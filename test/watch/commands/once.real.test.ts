@@ -1,3 +1,4 @@
+// Servers: openbao, vault, vault-1.21
 import { appendFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
@@ -6,12 +7,13 @@ import { temporaryFolder } from '../../support/cluster.ts';
 import { at } from '../../support/http.ts';
 import { PASSWORD } from '../../support/password.ts';
 import { errorCode, quorate } from '../../support/quorate.ts';
-import { FLAVOUR, SERVER } from '../../support/server.ts';
+import { PATHS, SERVER } from '../../support/server.ts';
 import { addUser, auditedServer, briefly, foundIn } from '../support.ts';
+import { dataOf } from '../../../src/vault/responses.ts';
 
 describe(`quorate watch --once, with the log of ${SERVER}`, () => {
   describe('of a real server', () => {
-    const prepared = auditedServer(FLAVOUR, ['kv', 'mpc']);
+    const prepared = auditedServer(['kv', 'mpc']);
 
     it('is silent about ordinary work', async () => {
       const { live, call, admin: token } = prepared();
@@ -59,21 +61,24 @@ describe(`quorate watch --once, with the log of ${SERVER}`, () => {
 
     it('finds quorum operations', async () => {
       const { live, call, admin: token } = prepared();
-      const path = FLAVOUR === 'vault' ? 'sys/generate-root/attempt' : 'sys/generate-root-token/attempt';
+      const path = `${PATHS.generateRoot}/attempt`;
       const found = await foundIn(live, async () => {
         await call('PUT', path, { body: {}, token });
         await call('DELETE', path, { token });
         await call('PUT', 'sys/rotate', { token });
-        if (FLAVOUR === 'vault') return;
-        await call('PUT', 'sys/rotate/root/init', { body: { secret_shares: 3, secret_threshold: 2 }, token });
-        await call('DELETE', 'sys/rotate/root/init', { token });
+        const started = await call('PUT', `${PATHS.rotateRoot}/init`, {
+          body: { secret_shares: 3, secret_threshold: 2 },
+          token,
+        });
+        await call('DELETE', `${PATHS.rotateRoot}/init`, { token, body: { nonce: at(dataOf(started), 'nonce') } });
       });
       expect(briefly(found)).toEqual([
         `quorum-operation: generation of a root token: delete ${path}`,
         'quorum-operation: rotation of the keyring: update sys/rotate',
-        ...(FLAVOUR === 'vault'
+        // Vault 1 writes no rekey into its audit log.
+        ...(SERVER === 'vault-1.21'
           ? []
-          : ['quorum-operation: rotation of the root key, or drill: delete sys/rotate/root/init']),
+          : [`quorum-operation: rotation of the root key, or drill: delete ${PATHS.rotateRoot}/init`]),
       ]);
     });
 

@@ -1,16 +1,17 @@
+// Servers: openbao, vault, vault-1.21
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { initialisedCluster, temporaryFolder, unsealPeer } from '../../support/cluster.ts';
+import { at } from '../../support/http.ts';
 import { quorate, startQuorate } from '../../support/quorate.ts';
-import { FLAVOUR, SERVER } from '../../support/server.ts';
+import { FLAVOUR, SERVER, UNAUTHENTICATED_ACCESS } from '../../support/server.ts';
 import { waitUntil } from '../../support/wait.ts';
-import { callerOf, startAuditing, toldBy } from '../support.ts';
+import { callerOf, toldBy } from '../support.ts';
 
 describe(`quorate watch beside servers of ${SERVER}`, () => {
   it('tells of a seal, of an unseal, of what no log has, and of an audit device that is gone', async () => {
-    const live = await initialisedCluster({ peers: 1 });
-    await startAuditing(live);
+    const live = await initialisedCluster({ peers: 1, extra: UNAUTHENTICATED_ACCESS });
     const [peer] = live.cluster.peers;
     const folder = await temporaryFolder();
     const args = ['watch', '--config', live.cluster.configFile, '--state', 'state.json', peer!.auditFile];
@@ -24,10 +25,11 @@ describe(`quorate watch beside servers of ${SERVER}`, () => {
       return readFileSync(state, 'utf8').includes(`"canary":["${peer!.name}"]`);
     });
     if (FLAVOUR === 'vault') {
-      await callerOf(live)('PUT', 'sys/rekey/init', { body: { secret_shares: 3, secret_threshold: 2 }, token: '' });
+      const body = { secret_shares: 3, secret_threshold: 2 };
+      const nonce = at(await callerOf(live)('PUT', 'sys/rekey/init', { body, token: '' }), 'nonce');
       const rotation = 'rotation of the root key, or drill: update sys/rekey/init';
       await tells(rotation);
-      await callerOf(live)('DELETE', 'sys/rekey/init', { token: '' });
+      await callerOf(live)('DELETE', 'sys/rekey/init', { body: { nonce }, token: '' });
       const log = join(peer!.folder, 'server.log');
       const found = await quorate(['watch', '--once', log, '--format', 'json'], { cwd: folder });
       const { alerts } = JSON.parse(found.stdout) as { readonly alerts: readonly { readonly what: string }[] };

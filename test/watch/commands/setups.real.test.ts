@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { recordSetup } from '../../../src/ceremony/record/audit/setups.ts';
 import { type LiveCluster, temporaryFolder } from '../../support/cluster.ts';
-import { FLAVOUR, SERVER } from '../../support/server.ts';
+import { SERVER } from '../../support/server.ts';
 import { sessionAt } from '../../support/session.ts';
 import { sharedWallet } from '../../support/wallet.ts';
 import { addUser, auditedServer, briefly, type Call, foundIn, logIn } from '../support.ts';
@@ -14,7 +14,7 @@ const [OTHERS, TWICE] = ['sys/policies/acl/mine', 'sys/policies/acl/quorate-db-w
 
 describe(`what a setup leaves word of, on ${SERVER}`, () => {
   describe('with its audit log', () => {
-    const prepared = auditedServer(FLAVOUR);
+    const prepared = auditedServer();
     const folderOf = async ({ cluster }: LiveCluster): Promise<string> => {
       const folder = await temporaryFolder();
       await copyFile(cluster.configFile, join(folder, 'quorate.yaml'));

@@ -6,7 +6,7 @@ import type { AuditEntry } from '../../../vault/audit-entry.ts';
 import { RECORD_FILE } from '../folder.ts';
 import { readRecord } from '../read.ts';
 import { type LoggedCall, loggedCall } from './logged.ts';
-import { fits, isNear, type RecordedCall, type RecordedCeremony, recordedCeremony } from './recorded.ts';
+import { fits, isAfter, isNear, type RecordedCall, type RecordedCeremony, recordedCeremony } from './recorded.ts';
 
 /**
  * The ceremonies whose records are in a folder, also those that are under way. Records are read, and not verified: who
@@ -74,7 +74,7 @@ export class RecordedCeremonies {
     const named = [...call.nonces, ...call.accessors]
       .map((text) => this.#owners.get(text))
       .find((one) => one !== undefined);
-    if (named !== undefined) return named.id;
+    if (named !== undefined) return call.opaque && isAfter(named, call) ? undefined : named.id;
     if (call.nonces.length > 0) return undefined;
     return this.all().find((one) => one.calls.some((recorded) => isOf(recorded, call, one.to)))?.id;
   }

@@ -5,9 +5,11 @@ import { looksSecret } from '../../../core/secret-shapes.ts';
 import type { CallOptions, Session } from '../../../vault/peer.ts';
 import { type EventOf, type RecordEvent, type RecordLine, takesHash } from '../events.ts';
 import { payloadOf } from '../../../vault/responses.ts';
+import { isOpenToAnybody } from '../../../vault/unauthenticated.ts';
+import { isLegacyEndpoint, type Purpose } from '../../../vault/flavour.ts';
 
-/** No ceremony waits longer for the hashes of a nonce. */
-const PATIENCE = 2000;
+/** A record without HMACs can never be tied to the logs, which is worth this wait on a busy server. */
+const HASH_TIMEOUT_MS = 10_000;
 
 /** What the log of an audit device has an HMAC of, where the record has the text itself. */
 type Hashed = { readonly nonce: string } | { readonly accessor: string };
@@ -56,33 +58,60 @@ export async function recordAuditHashes(
   const known = run.events.some(
     (one) =>
       one.event === 'audit.hashes' &&
+      one.of === undefined &&
       ('nonce' in text ? one.nonce === text.nonce : one.accessor !== undefined && one.accessor === text.accessor),
   );
   if (known) return;
-  const late = sleep<AuditHashes>(PATIENCE, { hashes: {}, missing: 'no answer' }, { ref: false });
-  const found = await Promise.race([askOnce(open, 'nonce' in text ? text.nonce : text.accessor), late]);
+  const found = await askInTime(open, (session) =>
+    askAuditHashes(session, 'nonce' in text ? text.nonce : text.accessor),
+  );
   await run.record({ event: 'audit.hashes', ...text, ...found });
 }
 
-async function askOnce(open: () => Session | Promise<Session>, text: string): Promise<AuditHashes> {
-  let session: Session | undefined;
-  try {
-    session = await open();
-    return await askAuditHashes(session, text);
-  } catch (error) {
-    if (!isQuorateError(error) || error.code === 'bug') throw error;
-    if (error.code === 'denied') return { hashes: {}, missing: 'denied' };
-    return { hashes: {}, missing: error.code === 'token-missing' ? 'no login' : 'no answer' };
-  } finally {
-    session?.close();
-  }
+/**
+ * Records the HMACs of the reply that started an operation, where the server logs them in place of the nonce. Vault does
+ * so for the operations that need a token, from 2.0 on. Like `recordAuditHashes`, it never stops a ceremony.
+ */
+export async function recordReplyHashes(
+  run: Recording,
+  session: Session,
+  { purpose, nonce, replyText }: { readonly purpose: Purpose; readonly nonce: string; readonly replyText: string },
+): Promise<void> {
+  const { peer } = session;
+  if (!isLegacyEndpoint(await peer.endpoint(purpose))) return;
+  const found = await askInTime(
+    () => session.at(peer),
+    async (copy) => ((await isOpenToAnybody(peer, purpose)) ? undefined : askAuditHashes(copy, replyText)),
+  );
+  if (found !== undefined) await run.record({ event: 'audit.hashes', nonce, of: 'reply', ...found });
+}
+
+async function askInTime<T>(
+  open: () => Session | Promise<Session>,
+  ask: (session: Session) => Promise<T>,
+): Promise<T | AuditHashes> {
+  const answer = async (): Promise<T | AuditHashes> => {
+    let session: Session | undefined;
+    try {
+      session = await open();
+      return await ask(session);
+    } catch (error) {
+      if (!isQuorateError(error) || error.code === 'bug') throw error;
+      if (error.code === 'denied') return { hashes: {}, missing: 'denied' };
+      return { hashes: {}, missing: error.code === 'token-missing' ? 'no login' : 'no answer' };
+    } finally {
+      session?.close();
+    }
+  };
+  const late = sleep<AuditHashes>(HASH_TIMEOUT_MS, { hashes: {}, missing: 'no answer' }, { ref: false });
+  return Promise.race([answer(), late]);
 }
 
 /** Asks a server. @throws QuorateError as `Session.request`, when it does not answer. */
 export async function askAuditHashes(
   session: Session,
   text: string,
-  options: CallOptions = { timeout: PATIENCE },
+  options: CallOptions = { timeout: HASH_TIMEOUT_MS },
 ): Promise<AuditHashes> {
   const root = session.inNamespace('');
   const listed = await root.request('GET', 'sys/audit', undefined, options);

@@ -1,7 +1,9 @@
 import { defined } from '../../../core/defined.ts';
 import { type AuditEntry, isRefused, whoIs } from '../../../vault/audit-entry.ts';
+import { isRecord } from '../../../vault/fields.ts';
+import { OperationTracker } from './operation-tracker.ts';
 
-/** Ceremonies tell their nonce there: HashiCorp Vault 1.14 logs no call of a rotation itself. */
+/** Ceremonies tell their nonce there: Vault 1 logs no call of a rotation itself. */
 const LOCK = 'ceremony-lock';
 
 /** A call to a server, as its audit log has it. */
@@ -15,6 +17,11 @@ export interface LoggedCall {
   readonly namespace: string;
   /** Nonces of the quorum operation that it is part of, or that the ceremony lock is told of: HMACs, or in clear where the device writes raw entries. */
   readonly nonces: readonly string[];
+  /**
+   * Vault 2 logged the reply as one HMAC, and no field of the request. The HMAC of the reply to a start stands in `nonces`,
+   * for the start and for the shares that `OperationTracker` assigns to it.
+   */
+  readonly opaque: boolean;
   /** The accessor of the token that it was made with, or that it revokes, in the same way. */
   readonly accessors: readonly string[];
   /** The server has answered that it did it. Calls that end its work, such as a seal, have no answer. */
@@ -31,7 +38,9 @@ export function loggedCall(entry: AuditEntry): LoggedCall | undefined {
   const { request, response, type } = entry;
   const { id } = request;
   if (id === undefined || ['read', 'list', 'help'].includes(request.operation)) return undefined;
-  const [given, said] = [request.data ?? {}, response?.data ?? {}];
+  const given = request.data ?? {};
+  const { said, hashedReply } = replyOf(response?.data ?? {});
+  const refused = isRefused(entry) || said['errors'] !== undefined;
   const who = whoIs(entry);
   return {
     id,
@@ -41,6 +50,8 @@ export function loggedCall(entry: AuditEntry): LoggedCall | undefined {
     namespace: (request.namespace?.path ?? '').replace(/\/$/, ''),
     nonces: texts(
       given['nonce'],
+      START.test(request.path) && !refused ? hashedReply : undefined,
+      ...(entry.operationStart ?? []),
       request.path.endsWith(`/${LOCK}`)
         ? (given['data'] as Readonly<Record<string, unknown>> | undefined)?.['nonce']
         : undefined,
@@ -48,13 +59,33 @@ export function loggedCall(entry: AuditEntry): LoggedCall | undefined {
       said['sealed'] === false ? undefined : said['nonce'],
       said['complete'] === true && said['verification_required'] === true ? said['verification_nonce'] : undefined,
     ),
+    opaque: hashedReply !== undefined,
     accessors: texts(entry.auth?.accessor, request.path.startsWith('auth/token/') ? given['accessor'] : undefined),
     answered: type === 'response',
-    // What Vault 1.14 answers to calls that need no token has its errors in the body.
-    refused: isRefused(entry) || said['errors'] !== undefined,
+    refused,
     completed: said['complete'] === true || said['sealed'] === false,
     ...defined({ who, from: request.remote_address }),
   };
+}
+
+const START = /\/(?:init|attempt)$/;
+
+type Fields = Readonly<Record<string, unknown>>;
+
+/**
+ * The fields of a logged reply. Vault logs the replies to rekeys and root token generations as one text: an HMAC, or JSON
+ * on a device with `log_raw`. Vault 1 has the errors of such calls in the body, and no `error` beside it.
+ */
+function replyOf(data: Fields): { readonly said: Fields; readonly hashedReply?: string } {
+  const body = data['http_raw_body'] ?? data['http_raw_body_error'];
+  if (typeof body !== 'string') return { said: data };
+  if (body.startsWith('hmac-')) return { said: {}, hashedReply: body };
+  try {
+    const parsed: unknown = JSON.parse(body);
+    return { said: isRecord(parsed) ? parsed : {} };
+  } catch {
+    return { said: {} };
+  }
 }
 
 function texts(...values: readonly unknown[]): readonly string[] {
@@ -82,22 +113,31 @@ export function quorumKind(path: string): string | undefined {
 /** Calls from the entries of all logs: a call has two in each, and those of two devices have HMACs with different salts. */
 export class LoggedCalls {
   readonly #byId = new Map<string, LoggedCall>();
+  /** The first log that has each call. */
+  readonly #logs = new Map<string, string>();
   readonly #matters: (call: LoggedCall) => boolean;
 
   constructor(matters: (call: LoggedCall) => boolean) {
     this.#matters = matters;
   }
 
-  add(entry: AuditEntry): void {
+  add(entry: AuditEntry, log: string): void {
     const call = loggedCall(entry);
     if (call === undefined || !this.#matters(call)) return;
     const known = this.#byId.get(call.id);
+    if (known === undefined) this.#logs.set(call.id, log);
     this.#byId.set(call.id, known === undefined ? call : joined(known, call));
   }
 
   /** In the order of their times. */
   sorted(): readonly LoggedCall[] {
-    return [...this.#byId.values()].sort((a, b) => a.at - b.at);
+    const tracker = new OperationTracker();
+    return [...this.#byId.values()]
+      .sort((a, b) => a.at - b.at)
+      .map((call) => {
+        const start = tracker.track(call, this.#logs.get(call.id) ?? '');
+        return start === undefined ? call : { ...call, nonces: texts(...call.nonces, ...start) };
+      });
   }
 }
 
@@ -107,6 +147,7 @@ function joined(one: LoggedCall, other: LoggedCall): LoggedCall {
     ...one,
     nonces: texts(...one.nonces, ...other.nonces),
     accessors: texts(...one.accessors, ...other.accessors),
+    opaque: one.opaque || other.opaque,
     answered: one.answered || other.answered,
     refused: one.refused || other.refused,
     completed: one.completed || other.completed,

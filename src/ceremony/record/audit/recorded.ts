@@ -1,5 +1,5 @@
 import { defined } from '../../../core/defined.ts';
-import type { RecordLine } from '../events.ts';
+import { linesOf, type RecordLine } from '../events.ts';
 import { hashedIn } from './hashes.ts';
 import type { LoggedCall } from './logged.ts';
 
@@ -19,6 +19,8 @@ export interface RecordedCall {
   /** What makes it known in a log; without them it is known by its path and time. */
   readonly nonce?: string;
   readonly accessor?: string;
+  /** It was started only to prove that the login may, and cancelled at once. */
+  readonly isTrial?: boolean;
 }
 
 /** What a record says for a comparison with audit logs. */
@@ -28,6 +30,7 @@ export interface RecordedCeremony {
   /** Milliseconds since 1970. */
   readonly from: number;
   readonly to: number;
+  readonly closed: boolean;
   readonly peers: ReadonlySet<string>;
   readonly calls: readonly RecordedCall[];
   /** When it downloaded a snapshot. */
@@ -38,6 +41,8 @@ export interface RecordedCeremony {
   readonly texts: ReadonlyMap<string, readonly string[]>;
   /** Those of which the record has no HMAC. */
   readonly unhashed: ReadonlySet<string>;
+  /** The nonces of its operations on Vault 2, which logs all their calls, and the reply to the start in place of the nonce. */
+  readonly loggedByReply: ReadonlyMap<string, { readonly hashed: boolean }>;
   /** Of all its operations, also of those that servers write into no log. */
   readonly nonces: ReadonlySet<string>;
   /** When it gave a share to a sealed peer. */
@@ -66,6 +71,7 @@ export function recordedCeremony(lines: readonly RecordLine[]): RecordedCeremony
     ...(first?.event === 'ceremony.opened' ? { id: first.id, kind: first.kind } : { id: '', kind: '' }),
     from: times[0] ?? 0,
     to: times.at(-1) ?? 0,
+    closed: lines.at(-1)?.event === 'ceremony.closed',
     peers: new Set(lines.flatMap((line) => ('peer' in line && line.peer !== undefined ? [line.peer] : []))),
     calls,
     snapshots: lines.flatMap(({ event }, index) =>
@@ -81,6 +87,11 @@ export function recordedCeremony(lines: readonly RecordLine[]): RecordedCeremony
     }),
     texts,
     unhashed: new Set([...texts].flatMap(([text, known]) => (known.length === 1 ? [text] : []))),
+    loggedByReply: new Map(
+      linesOf(lines, 'audit.hashes').flatMap(({ of, nonce, hashes }) =>
+        of === 'reply' && nonce !== undefined ? [[nonce, { hashed: Object.keys(hashes).length > 0 }]] : [],
+      ),
+    ),
     nonces: new Set(lines.flatMap((line) => nonceIn(line) ?? [])),
     unseals: lines.flatMap((line, index) =>
       line.event === 'share.accepted' && line.request.endsWith(' sys/unseal')
@@ -98,7 +109,7 @@ function nonceIn(line: RecordLine): string | undefined {
 /** Sealed servers and new ones write nothing to a log. */
 const SILENT = / sys\/(?:unseal|init)$/;
 
-function callIn(line: RecordLine): Pick<RecordedCall, 'peer' | 'request' | 'nonce' | 'accessor'> | undefined {
+function callIn(line: RecordLine): Omit<RecordedCall, 'seq' | 'after' | 'at'> | undefined {
   switch (line.event) {
     case 'write':
       return { peer: line.peer, request: line.request };
@@ -120,7 +131,7 @@ function callIn(line: RecordLine): Pick<RecordedCall, 'peer' | 'request' | 'nonc
     case 'capability.proved': {
       const { request, nonce } = line;
       const path = request.split(' ').at(-1) ?? '';
-      return nonce === undefined ? undefined : { peer: '', request: `PUT ${path}`, nonce };
+      return nonce === undefined ? undefined : { peer: '', request: `PUT ${path}`, nonce, isTrial: true };
     }
     case 'token.revoked':
       return line.accessor === 'unknown'
@@ -146,6 +157,14 @@ export function fits(recorded: RecordedCall, logged: LoggedCall): boolean {
   if (logged.refused || OPERATIONS[method]?.includes(logged.operation) !== true) return false;
   if (accessor === undefined ? !paths.includes(path) : !logged.path.startsWith(path)) return false;
   return nonce !== undefined || accessor !== undefined || isNear(logged, after, at);
+}
+
+/**
+ * Whether a call came after the end of a ceremony. A share that is assigned to an operation by its position in the logs
+ * is then part of a later operation, whose start is in a log that is missing.
+ */
+export function isAfter({ closed, to }: RecordedCeremony, { at }: LoggedCall): boolean {
+  return closed && at > to + SLACK;
 }
 
 export function isNear({ at }: Pick<LoggedCall, 'at'>, from: number, to: number): boolean {

@@ -1,7 +1,7 @@
 import { defined } from '../../../core/defined.ts';
 import { type LoggedCall, type LoggedOperation, quorumOperations } from './logged.ts';
 import type { LogSpan } from './logs.ts';
-import { fits, isNear, type RecordedCall, type RecordedCeremony } from './recorded.ts';
+import { fits, isAfter, isNear, type RecordedCall, type RecordedCeremony } from './recorded.ts';
 
 /**
  * `found` by its nonce, or where it has none by its path and time. `unsure`: by its time at most, because nobody knows what
@@ -25,7 +25,8 @@ export interface OtherOperation {
   readonly from: string;
   readonly to: string;
   readonly calls: number;
-  readonly completed: boolean;
+  /** Absent where shares were submitted and the log does not show the result (Vault 2). */
+  readonly completed?: boolean;
   readonly who?: string;
   readonly address?: string;
   /** Whether it was while the ceremony was under way. */
@@ -61,10 +62,12 @@ function match(ceremony: RecordedCeremony, logged: readonly LoggedCall[]): Reado
       (recorded.nonce === undefined ? call.accessors : call.nonces).some((one) => texts.includes(one));
     const certain = likely.find(isOwn);
     // Also where a server has told one: its device may be another than that of then.
-    const guess = unhashed ? likely.find((call) => isNear(call, recorded.after, recorded.at)) : undefined;
+    const unknown = (call: LoggedCall): boolean =>
+      call.opaque ? ceremony.loggedByReply.get(text)?.hashed !== true : unhashed;
+    const guess = likely.find((call) => unknown(call) && isNear(call, recorded.after, recorded.at));
     const call = certain ?? guess;
     if (call === undefined) {
-      found.set(recorded, unlogged(recorded, logged, isOwn, unhashed));
+      found.set(recorded, unlogged(ceremony, recorded, logged, isOwn));
       continue;
     }
     used.add(call);
@@ -75,19 +78,24 @@ function match(ceremony: RecordedCeremony, logged: readonly LoggedCall[]): Reado
 
 const REKEY = /^sys\/rekey(?:-recovery-key)?\/(?:init|update|verify)$/;
 
-/** Of a call that no log has. HashiCorp Vault 1.14 logs none of a rotation, but the lock that is told of its nonce. */
+/**
+ * Classifies a call that no log has. Vault logs no call of a rotation that needs no token, as all do before 2.0. The write
+ * of its nonce to the ceremony lock is logged; the trial rotation of an init has no lock.
+ */
 function unlogged(
-  { request, nonce }: RecordedCall,
+  ceremony: RecordedCeremony,
+  { request, nonce, isTrial }: RecordedCall,
   logged: readonly LoggedCall[],
   isOwn: (call: LoggedCall) => boolean,
-  unhashed: boolean,
 ): Match {
-  if (!REKEY.test(request.split(' ')[1] ?? '') || logged.some(({ path }) => REKEY.test(path)))
-    return { state: 'missing' };
-  if (!request.endsWith('/init') || nonce === undefined) return { state: 'not logged' };
+  if (!REKEY.test(request.split(' ')[1] ?? '') || ceremony.loggedByReply.has(nonce ?? '')) return { state: 'missing' };
+  // Only during the ceremony: a log may span the upgrade to Vault 2.
+  const logsRotations = logged.some(({ path, at }) => REKEY.test(path) && at >= ceremony.from && at <= ceremony.to);
+  if (logsRotations) return { state: 'missing' };
+  if (!request.endsWith('/init') || nonce === undefined || isTrial === true) return { state: 'not logged' };
   const lock = logged.find(isOwn);
   if (lock !== undefined) return { state: 'found', call: lock };
-  return { state: unhashed ? 'unsure' : 'missing' };
+  return { state: ceremony.unhashed.has(nonce) ? 'unsure' : 'missing' };
 }
 
 /** Compares a ceremony with the calls in the logs, and names the quorum operations that are not of it. */
@@ -120,10 +128,12 @@ export function tie(
 }
 
 function explains(
-  { texts, unanswered }: RecordedCeremony,
+  ceremony: RecordedCeremony,
   found: ReadonlyMap<RecordedCall, Match>,
   { calls }: LoggedOperation,
 ): boolean {
+  const { texts, unanswered } = ceremony;
+  if (calls.some((call) => call.opaque && isAfter(ceremony, call))) return false;
   const own = new Set([...texts.values()].flat());
   const taken = new Set([...found.values()].map(({ call }) => call));
   if (calls.some((call) => taken.has(call) || call.nonces.some((nonce) => own.has(nonce)))) return true;
@@ -138,12 +148,13 @@ const TAKES_SHARES = /\/(?:init|attempt|update|verify|unseal)$/;
 function describe({ kind, calls }: LoggedOperation): Omit<OtherOperation, 'meanwhile' | 'ceremony'> {
   const who = calls.find((call) => call.who !== undefined)?.who;
   const address = calls.find(({ from }) => from !== undefined)?.from;
+  const completed = calls.some((call) => call.completed || !TAKES_SHARES.test(call.path));
+  const hidden = calls.some(({ opaque, path }) => opaque && /\/(?:update|verify)$/.test(path));
   return {
     kind,
     from: time(calls[0]?.at ?? 0),
     to: time(calls.at(-1)?.at ?? 0),
     calls: calls.length,
-    completed: calls.some(({ completed, path }) => completed || !TAKES_SHARES.test(path)),
-    ...defined({ who, address }),
+    ...defined({ completed: !completed && hidden ? undefined : completed, who, address }),
   };
 }

@@ -32,12 +32,12 @@ export async function verifyAudit(options: AuditOptions): Promise<AuditResult> {
   const [known, asked] = await askForMissing(recordedCeremony(options.lines), options.ask);
   // Operations of a quorum at any time; what else the record names only then, as it may be called all day.
   const logged = new LoggedCalls((call) => quorumKind(call.path) !== undefined || isNear(call, known.from, known.to));
-  const take = (entry: AuditEntry): void => {
-    logged.add(entry);
-  };
   const wanted = wantedLines(known);
   const logs: LogSpan[] = [];
   for (const file of options.files) {
+    const take = (entry: AuditEntry): void => {
+      logged.add(entry, file);
+    };
     logs.push(await readLog(file, wanted, take, options.signal));
   }
   const calls = logged.sorted();
@@ -130,7 +130,7 @@ function spanFindings({ kind, from, to, peers, calls }: RecordedCeremony, logs: 
 }
 
 function callFindings(
-  { calls: recorded }: RecordedCeremony,
+  { calls: recorded, unhashed }: RecordedCeremony,
   { calls }: AuditTie,
   asked: AuditHashes['missing'],
 ): Said[] {
@@ -153,9 +153,13 @@ function callFindings(
   for (const { seq, request } of missing) said.push(['fail', `in no log: ${request} (line ${seq} of the record)`]);
   if (unsure.length > 0) {
     const why = asked === undefined ? '' : ` The server did not tell them: ${asked}.`;
+    const cause =
+      unhashed.size === 0
+        ? 'Vault 2 logs an HMAC of the reply in place of the nonce, and the record lacks that HMAC. They match by path and time only'
+        : `the record has no HMACs of the nonces.${why} A server can tell them (--cluster) while it has the audit device of then`;
     said.push([
       'unchecked',
-      `${counted(unsure.length, 'call', 'calls')} cannot be told from those of others: the record has no HMACs of the nonces.${why} A server can tell them (--cluster) while it has the audit device of then`,
+      `${counted(unsure.length, 'call', 'calls')} cannot be told from those of others: ${cause}`,
     ]);
   }
   if (silent.length > 0) {
@@ -178,7 +182,8 @@ function ownedFindings(others: readonly OtherOperation[]): Said[] {
 function otherFinding(one: OtherOperation, alone: boolean): Said {
   const who = one.who === undefined ? '' : ` by ${printable(one.who)}`;
   const address = one.address === undefined ? '' : ` from ${printable(one.address)}`;
-  const how = one.completed ? 'completed' : 'not completed';
+  const result = one.completed === true ? 'completed' : 'not completed';
+  const how = one.completed === undefined ? 'result not logged' : result;
   const what = `${one.kind}, ${clock(one.from)}${who}${address}, ${counted(one.calls, 'call', 'calls')}, ${how}`;
   if (one.meanwhile) return ['fail', `no record explains this: ${what}`];
   // Whoever has one record alone cannot know of other ceremonies.

@@ -1,3 +1,4 @@
+// Servers: openbao, vault, vault-1.21
 import { cpSync, readFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
@@ -9,6 +10,7 @@ import type { Verification } from '../../../../src/ceremony/record/verify.ts';
 import type { Command } from '../../../../src/cli/command.ts';
 import { Secret } from '../../../../src/core/secret.ts';
 import { parseEntry } from '../../../../src/vault/audit-entry.ts';
+import { dataOf } from '../../../../src/vault/responses.ts';
 import { peersOf } from '../../../support/ceremony.ts';
 import { callPeer, sharedCluster, temporaryFolder } from '../../../support/cluster.ts';
 import { eventsOf } from '../../../support/completion.ts';
@@ -17,7 +19,7 @@ import { at } from '../../../support/http.ts';
 import { ceremonyToken, quorumCeremony } from '../../../support/quorum.ts';
 import { planOf } from '../../../support/root-token.ts';
 import { prepareRotation, restarting, rosterOf, rotationScript } from '../../../support/rotation.ts';
-import { FLAVOUR, SERVER } from '../../../support/server.ts';
+import { FLAVOUR, PATHS, SERVER } from '../../../support/server.ts';
 import { capture } from '../../commands/ceremony/context.ts';
 
 describe(`records of ceremonies and the audit log of ${SERVER}`, () => {
@@ -85,10 +87,10 @@ describe(`records of ceremonies and the audit log of ${SERVER}`, () => {
       expect(said.split('\n').filter((line) => line.length > 80 && line.includes('audit log'))).toEqual([]);
     }
 
-    const base = FLAVOUR === 'openbao' ? 'sys/generate-root-token' : 'sys/generate-root';
+    const base = PATHS.generateRoot;
     const asked = { token: live.rootToken };
     const attempt = await callPeer(cluster, 0, 'PUT', `${base}/attempt`, { ...asked, body: {} });
-    const nonce = at(attempt.body, 'data', 'nonce') ?? at(attempt.body, 'nonce');
+    const nonce = at(dataOf(attempt.body), 'nonce');
     for (const key of [...rotation.newShares().values()]) {
       const given = await callPeer(cluster, 0, 'PUT', `${base}/update`, { ...asked, body: { key, nonce } });
       expect(given.status).toBe(200);
