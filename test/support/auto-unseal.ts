@@ -1,22 +1,17 @@
 import { expect } from 'vitest';
 import type { ThrowawayCluster } from '../../src/rehearsal/cluster.ts';
-import { callPeer, freshCluster, type LiveCluster, waitForAll, waitForVoters } from './cluster.ts';
+import { callPeer, enableAudit, freshCluster, type LiveCluster, waitForAll, waitForVoters } from './cluster.ts';
 import { at } from './http.ts';
 import { prepareRotation, rosterOf, underWay } from './rotation.ts';
 import { waitUntil } from './wait.ts';
+import { autoSeal } from './auto-seal.ts';
 
-/** A static seal (OpenBao), which opens a cluster without an HSM or a key service. `extra` are more lines of it. */
-export function staticSeal(id: string, extra = ''): string {
-  const key = Buffer.from(id.padEnd(32, '.').slice(0, 32)).toString('base64');
-  return `seal "static" {\n  current_key_id = "${id}"\n  current_key = "${key}"\n${extra}}\n`;
-}
-
-/** A cluster that unseals itself, by a static seal unless told otherwise, with three recovery shares of which two are needed. */
+/** A cluster that unseals itself, by `autoSeal` unless told otherwise, with three recovery shares of which two are needed. */
 export async function autoUnsealed(
   peers: number,
   options: Parameters<typeof freshCluster>[0] = {},
 ): Promise<LiveCluster> {
-  const cluster = await freshCluster({ seal: staticSeal('one'), peers, ...options });
+  const cluster = await freshCluster({ peers, ...options, seal: options.seal ?? (await autoSeal('one')) });
   const body = { recovery_shares: 3, recovery_threshold: 2 };
   const reply = await callPeer(cluster, 0, 'PUT', 'sys/init', { body });
   const live = {
@@ -26,6 +21,7 @@ export async function autoUnsealed(
     rootToken: String(at(reply.body, 'root_token')),
   };
   await waitUntil('the first leads', async () => (await callPeer(cluster, 0, 'GET', 'sys/health')).status === 200);
+  if (options.audit ?? true) await enableAudit(live);
   await waitForAll(cluster, 'is unsealed', (status) => status['sealed'] === false);
   await waitForVoters(live);
   return live;

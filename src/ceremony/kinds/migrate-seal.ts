@@ -13,9 +13,11 @@ import { assertOneCluster } from '../unseal/identity.ts';
 import { type MigrateSealScript, migrateSealScript, SHAMIR, sharesOf } from './migrate-seal/script.ts';
 import { NOT_REMOTE } from './migrate-seal/bring-over.ts';
 import { finalStep, isUnderWay, restStep, snapshotStep, standbysStep, stepDownStep } from './migrate-seal/steps.ts';
-import { failed, type Finding } from '../findings.ts';
+import { NEW_SEAL, trySeal, trySealFaults, untriedSealWarning } from './migrate-seal/try-seal.ts';
+import { failed, type Finding, notice } from '../findings.ts';
 import { surveyCluster } from '../survey.ts';
 import { note } from '../acts.ts';
+import { isOlderThan } from '../../vault/flavour.ts';
 
 /**
  * Puts the cluster's keys under another seal, peer by peer, while it serves: Shamir to an auto-unseal seal, back, or
@@ -33,7 +35,10 @@ export const migrateSeal: Kind<MigrateSealScript> = {
     if (to === SHAMIR && script.stanza !== undefined) faults.push('stanza: a Shamir seal has none; leave it out');
     if (from === SHAMIR && script['old-stanza'] !== undefined)
       faults.push('old-stanza: a Shamir seal has none; leave it out');
-    if (to !== SHAMIR) faults.push(...stanzaFaults('stanza', to, script.stanza));
+    const inStanza = to === SHAMIR ? [] : stanzaFaults('stanza', to, script.stanza);
+    faults.push(
+      ...(inStanza.length > 0 || (to === SHAMIR && script.stanza !== undefined) ? inStanza : trySealFaults(script)),
+    );
     if (from !== SHAMIR) faults.push(...stanzaFaults('old-stanza', from, script['old-stanza']));
     if (script.namespace !== undefined) faults.push('namespace: it is the seal of the cluster that is changed');
     return faults;
@@ -42,8 +47,11 @@ export const migrateSeal: Kind<MigrateSealScript> = {
   async preflight(script, run) {
     if (run.remote !== undefined) return [together()];
     const surveys = await surveyCluster(run);
-    if (surveys.some(({ seal }) => seal?.flavour === 'vault')) return [unseen()];
+    const tooOld = surveys.find(({ seal }) => seal?.flavour === 'vault' && isOlderThan(seal.version, '1.15'));
+    if (tooOld?.seal !== undefined) return [unseen(tooOld.seal.version)];
+    const warning = untriedSealWarning(script);
     return [
+      ...(warning === undefined ? await trySeal(script, run) : [notice(NEW_SEAL, warning)]),
       ...(await rotationPreflight(run, {
         purpose: script.from === SHAMIR ? 'rotate-root-key' : 'rotate-recovery-key',
         takesEffect: false,
@@ -101,13 +109,13 @@ function together(): Finding {
   };
 }
 
-/** It calls the seal by its old type until it is restarted, so that no stage of a migration can be checked (1.14.0). */
-function unseen(): Finding {
+/** Vault 1.14.0 reports the old seal's type throughout a migration, so that no stage of it can be checked. */
+function unseen(version: string): Finding {
   return {
     code: 'flavour',
     ok: false,
-    finding: 'HashiCorp Vault does not tell which seal it has while that is migrated',
-    mend: "Migrate it by hand, as HashiCorp's documentation says; then rotate-recovery-key or rotate-root-key go on.",
+    finding: `HashiCorp Vault ${version} does not report the new seal during a migration`,
+    mend: "Upgrade Vault, or migrate the seal by hand as HashiCorp's documentation says.",
     error: 'server-unsupported',
   };
 }

@@ -1,85 +1,31 @@
-import { readFile, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+// Servers: openbao, vault, vault-1.21
+import { readFile } from 'node:fs/promises';
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { RemoteCustodians } from '../../../src/ceremony/remote/custodians.ts';
 import type { RecordLine } from '../../../src/ceremony/record/events.ts';
 import type { Roster } from '../../../src/ceremony/roster/schema.ts';
 import { pluginStanza } from '../../../src/hsm/kms/install.ts';
-import { autoUnsealed, staticSeal } from '../../support/auto-unseal.ts';
-import {
-  callPeer,
-  initialisedCluster,
-  type LiveCluster,
-  reseal,
-  unsealAll,
-  waitForAll,
-  waitForVoters,
-} from '../../support/cluster.ts';
+import { autoUnsealed } from '../../support/auto-unseal.ts';
+import { initialisedCluster, type LiveCluster, waitForAll, waitForVoters } from '../../support/cluster.ts';
 import { eventsOf, faultsOf } from '../../support/completion.ts';
 import { codeOf } from '../../support/errors.ts';
-import { at } from '../../support/http.ts';
 import { installed, oneToken, sealTokens, severalTokens, type Stanza } from '../../support/kms.ts';
 import { prepareRotation, type RotationCeremony, rosterOf, type RotationTest } from '../../support/rotation.ts';
 import { leader } from '../../support/rotation-faults.ts';
 import { softHsm, type SoftToken } from '../../support/softhsm.ts';
 import { waitUntil } from '../../support/wait.ts';
+import { AUTO_SEAL, autoSeal } from '../../support/auto-seal.ts';
+import { administering, DISABLED, opensCold, type Stanzas, writeKept, writeSeal } from '../../support/migration.ts';
+import { describeOn, itOn } from '../../support/only-on.ts';
+import { FLAVOUR } from '../../support/server.ts';
 
 const HOLDERS = ['Alice', 'Bo', 'Cleo'];
-const KEPT = 'quorate/data/kept';
 
 const HSM = 'quorate-kms';
 
 function hsmSeal(stanza: Stanza): string {
   const lines = Object.entries(stanza).map(([key, value]) => `  ${key} = ${JSON.stringify(value)}`);
   return [`seal "${HSM}" {`, ...lines, '}', ''].join('\n');
-}
-
-/** The stanzas by the type of the seal, and `disabled` in an old one. */
-type Stanzas = (type: string, disabled: boolean) => string;
-
-/** Puts seal stanzas, and no others, into the configuration of a peer. */
-async function writeSeal({ cluster }: LiveCluster, index: number, stanzas: string): Promise<void> {
-  const file = join(cluster.peers[index]?.folder ?? '', 'server.hcl');
-  const text = await readFile(file, 'utf8');
-  await writeFile(file, `${text.replaceAll(/\nseal "[\s\S]*?\n}\n/g, '\n')}\n${stanzas}\n`);
-}
-
-/** Does to the servers what people are told to: their configuration first, then a restart. */
-function administering(live: LiveCluster, stanzas: Stanzas): (say: string) => Promise<void> {
-  return async (say) => {
-    const name = /server of (\S+?)[.,]/.exec(say)?.[1];
-    const index = live.cluster.peers.findIndex((peer) => peer.name === name);
-    if (index < 0) return;
-    const [doing = ''] = say.split(' Should it not ');
-    const [, changed, fresh] = /(?:Put|Have) the (new )?([\w-]+) stanza/.exec(doing) ?? [];
-    const disabled = /the (?:old )?([\w-]+) stanza with disabled/.exec(doing)?.[1];
-    const text = [
-      ...(fresh === undefined || (fresh === disabled && changed === undefined) ? [] : [stanzas(fresh, false)]),
-      ...(disabled === undefined ? [] : [stanzas(disabled, true)]),
-    ].join('\n');
-    await writeSeal(live, index, text);
-    if (live.cluster.peers[index]?.pid !== undefined) await live.cluster.kill(index, 'SIGTERM');
-    // As its unit would (Restart=on-failure): a server whose plugin does not answer in time ends.
-    await live.cluster.start(index).catch(() => live.cluster.start(index));
-  };
-}
-
-/** All servers start cold: a seal opens its own, shares the others; what was written at the start is read. */
-async function opensCold(live: LiveCluster, seal: string): Promise<void> {
-  await reseal(live);
-  if (seal === 'shamir') await unsealAll(live);
-  await waitForAll(live.cluster, `is open under ${seal}`, (one) => one['sealed'] === false && one['type'] === seal);
-  const { body } = await callPeer(live.cluster, await leader(live), 'GET', KEPT, { token: live.rootToken });
-  expect(at(body, 'data', 'data', 'written')).toBe('before');
-  await waitForVoters(live);
-}
-
-async function writeKept(live: LiveCluster): Promise<void> {
-  const body = { data: { written: 'before' } };
-  await waitUntil('it is written', async () => {
-    const reply = await callPeer(live.cluster, await leader(live), 'POST', KEPT, { token: live.rootToken, body });
-    return reply.status === 200;
-  });
 }
 
 /** Who was restarted with the new seal alone. */
@@ -95,10 +41,12 @@ describe('migrate-seal on three peers', () => {
   let stanzas: Stanzas;
   let hsms: readonly SoftToken[];
   beforeAll(async () => {
-    const [plugin, hsm] = await Promise.all([installed(), softHsm()]);
-    hsms = await sealTokens(hsm, 'hsm-a', 'hsm-b', 'hsm-c');
-    stanzas = (_type, disabled) => staticSeal('one', disabled ? '  disabled = "true"\n' : '');
-    live = await initialisedCluster({ voters: true, extra: pluginStanza(plugin).join('\n'), environment: hsm.env });
+    stanzas = (_type, disabled) => autoSeal('one', disabled ? DISABLED : '');
+    if (FLAVOUR === 'openbao') {
+      const [plugin, hsm] = await Promise.all([installed(), softHsm()]);
+      hsms = await sealTokens(hsm, 'hsm-a', 'hsm-b', 'hsm-c');
+      live = await initialisedCluster({ voters: true, extra: pluginStanza(plugin).join('\n'), environment: hsm.env });
+    } else live = await initialisedCluster({ voters: true });
     roster = await rosterOf(live, HOLDERS);
     await writeKept(live);
   });
@@ -111,7 +59,7 @@ describe('migrate-seal on three peers', () => {
     });
 
   it('is refused where the seal is another, and before anything was changed', async () => {
-    const ceremony = await prepare('static', HSM);
+    const ceremony = await prepare(AUTO_SEAL, HSM);
     expect(await codeOf(ceremony.start())).toBe('preflight-failed');
     expect(await codeOf((await prepare('shamir', 'shamir')).start())).toBe('document-invalid');
     const remote = {} as RemoteCustodians;
@@ -122,7 +70,7 @@ describe('migrate-seal on three peers', () => {
     const administer = administering(live, stanzas);
     let dead = false;
     let acts = 0;
-    const ceremony = await prepare('shamir', 'static', {
+    const ceremony = await prepare('shamir', AUTO_SEAL, {
       // The first share is mistyped.
       onShare: (_request, number) => Promise.resolve(number === 1 && !dead ? `${'ab'.repeat(32)}01` : undefined),
       onAct: async (say) => {
@@ -154,21 +102,21 @@ describe('migrate-seal on three peers', () => {
     expect(stages[0]?.facts).toMatchObject({
       'expected migration': true,
       'actual migration': true,
-      'actual seal': 'static',
+      'actual seal': AUTO_SEAL,
     });
     expect(finals(events)).toHaveLength(1);
     const next = await ceremony.roster();
     expect(next).toMatchObject({ seal: 'recovery', generation: 1, threshold: 2 });
     expect(next.shares).toEqual(roster.shares);
     roster = next;
-    await opensCold(live, 'static');
+    await opensCold(live, AUTO_SEAL);
   });
 
   it('goes to another seal of the same type when the old stanza is forgotten, the old configuration comes back, and quorate dies', async () => {
-    stanzas = (_type, disabled) => (disabled ? staticSeal('one', '  disabled = "true"\n') : staticSeal('two'));
+    stanzas = (_type, disabled) => (disabled ? autoSeal('one', DISABLED) : autoSeal('two'));
     const administer = (say: string): Promise<void> => administering(live, stanzas)(say);
     const told: (string | undefined)[] = [];
-    const ceremony = await prepare('static', 'static', {
+    const ceremony = await prepare(AUTO_SEAL, AUTO_SEAL, {
       onShare: () => (told.length === 2 ? Promise.reject(new Error('killed')) : Promise.resolve(undefined)),
       onAct: async (say) => {
         told.push(/server of (\S+?)[.,]/.exec(say)?.[1]);
@@ -180,7 +128,7 @@ describe('migrate-seal on three peers', () => {
     // Shut with both stanzas it waits for shares; somebody puts the old configuration back, with which it opens by itself.
     const back = live.cluster.peers.findIndex(({ name }) => name === told[1]);
     await live.cluster.kill(back, 'SIGTERM');
-    await writeSeal(live, back, staticSeal('one'));
+    await writeSeal(live, back, await autoSeal('one'));
     await live.cluster.start(back);
     await waitForVoters(live);
     await expect(ceremony.resume()).rejects.toThrow('killed');
@@ -188,14 +136,14 @@ describe('migrate-seal on three peers', () => {
     await ceremony.resume();
     const events = await eventsOf(ceremony.folder);
     expect(new Set(finals(events)).size).toBe(3);
-    stanzas = () => staticSeal('two', '  disabled = "true"\n');
-    await opensCold(live, 'static');
+    stanzas = () => autoSeal('two', DISABLED);
+    await opensCold(live, AUTO_SEAL);
   });
 
   it('goes back to shares, although the old leader is killed and not stepped down', async () => {
     const administer = administering(live, stanzas);
     let acts = 0;
-    const ceremony = await prepare('static', 'shamir', {
+    const ceremony = await prepare(AUTO_SEAL, 'shamir', {
       onAct: async (say) => {
         acts += 1;
         if (acts === 2) await live.cluster.kill(await leader(live));
@@ -206,7 +154,7 @@ describe('migrate-seal on three peers', () => {
           () => false,
         );
         if (!(await started))
-          await administer(`Have the static stanza with disabled = "true" in the server of ${name}.`);
+          await administer(`Have the ${AUTO_SEAL} stanza with disabled = "true" in the server of ${name}.`);
       },
     });
     await ceremony.start();
@@ -217,7 +165,7 @@ describe('migrate-seal on three peers', () => {
     await opensCold(live, 'shamir');
   });
 
-  it('goes from shares to HSMs', async () => {
+  itOn('openbao')('goes from shares to HSMs', async () => {
     stanzas = () => hsmSeal(severalTokens(hsms.slice(1), 1));
     const ceremony = await prepare('shamir', HSM);
     await ceremony.start();
@@ -228,26 +176,29 @@ describe('migrate-seal on three peers', () => {
     await waitForVoters(live);
   });
 
-  it('needs no ceremony for a threshold and a token more: a new stanza and a restart, peer by peer, the leader last', async () => {
-    const first = await leader(live);
-    for (const index of [0, 1, 2].sort((a, b) => Number(a === first) - Number(b === first))) {
-      await writeSeal(live, index, hsmSeal(severalTokens(hsms, 2)));
-      await live.cluster.kill(index, 'SIGTERM');
-      await live.cluster.start(index).catch(() => live.cluster.start(index));
-      await waitForAll(live.cluster, 'is open', (one) => one['sealed'] === false && one['type'] === HSM);
-      await waitForVoters(live);
-    }
-    const { logFile = '' } = live.cluster.peers[await leader(live)] ?? {};
-    // The new leader had the new stanza when it took over, and has encrypted anew what the old tokens had.
-    await waitUntil('what is stored is encrypted by all three', async () =>
-      /configured: 2 of hsm-a\/seal, hsm-b\/seal, hsm-c\/seal[^]*starting raft active node[^]*upgrading stored keys[^]*post-unseal setup complete/.test(
-        await readFile(logFile, 'utf8'),
-      ),
-    );
-  });
+  itOn('openbao')(
+    'needs no ceremony for a threshold and a token more: a new stanza and a restart, peer by peer, the leader last',
+    async () => {
+      const first = await leader(live);
+      for (const index of [0, 1, 2].sort((a, b) => Number(a === first) - Number(b === first))) {
+        await writeSeal(live, index, hsmSeal(severalTokens(hsms, 2)));
+        await live.cluster.kill(index, 'SIGTERM');
+        await live.cluster.start(index).catch(() => live.cluster.start(index));
+        await waitForAll(live.cluster, 'is open', (one) => one['sealed'] === false && one['type'] === HSM);
+        await waitForVoters(live);
+      }
+      const { logFile = '' } = live.cluster.peers[await leader(live)] ?? {};
+      // The new leader had the new stanza when it took over, and has encrypted anew what the old tokens had.
+      await waitUntil('what is stored is encrypted by all three', async () =>
+        /configured: 2 of hsm-a\/seal, hsm-b\/seal, hsm-c\/seal[^]*starting raft active node[^]*upgrading stored keys[^]*post-unseal setup complete/.test(
+          await readFile(logFile, 'utf8'),
+        ),
+      );
+    },
+  );
 });
 
-describe('migrate-seal on one peer', () => {
+describeOn('openbao')('migrate-seal on one peer', () => {
   it('goes from an HSM to another one, while the server has both', async () => {
     const [plugin, hsm] = await Promise.all([installed(), softHsm()]);
     const [old, fresh] = (await sealTokens(hsm, 'hsm-a', 'hsm-b')) as [SoftToken, SoftToken];

@@ -179,8 +179,7 @@ export async function recordStage(
   expected: { readonly state: 'sealed' | 'open'; readonly to: string; readonly migration?: boolean },
 ): Promise<void> {
   const type = look.kind === 'sealed' || look.kind === 'open' ? look.type : 'unknown';
-  const pending =
-    look.kind === 'sealed' ? look.seal.migration : look.kind === 'open' ? look.type !== look.stored : undefined;
+  const pending = look.kind === 'sealed' ? look.seal.migration : look.kind === 'open' ? look.pending : undefined;
   await run.record({
     event: 'check',
     code: STAGE,

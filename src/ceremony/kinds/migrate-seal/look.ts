@@ -1,11 +1,12 @@
-import type { Peer, SealStatus } from '../../../vault/peer.ts';
+import type { CallOptions, Peer, SealStatus } from '../../../vault/peer.ts';
 import type { Run } from '../../kind.ts';
 import { assertFault, isQuorateError } from '../../../core/errors.ts';
 import { checksOf } from '../../record/events.ts';
 
 /**
  * What a server says of its seal while the seal is changed. Between the unsealing with `migrate` and the step-down, and
- * on the old leader after it, `sys/seal-status` answers 500 and names both types (OpenBao 2.7.2).
+ * on the old leader after it, OpenBao 2.7.2 answers `sys/seal-status` with 500 and names both types. Vault 1.21.4 and
+ * 2.0.1 answer with the new type and `migration: true`, until the cluster's keys are under the new seal.
  */
 export type Look =
   | { readonly kind: 'away'; readonly why: string }
@@ -14,8 +15,8 @@ export type Look =
   | { readonly kind: 'uninitialised' }
   /** `type` is what its configuration says. */
   | { readonly kind: 'sealed'; readonly type: string; readonly seal: SealStatus }
-  /** `stored` is the seal under which the cluster's keys are. */
-  | { readonly kind: 'open'; readonly type: string; readonly stored: string; readonly leads: boolean };
+  /** `pending`: it reports that the cluster's keys are not under the seal of its configuration. */
+  | { readonly kind: 'open'; readonly type: string; readonly pending: boolean; readonly leads: boolean };
 
 /** The types of the seals. */
 export interface Seals {
@@ -27,29 +28,34 @@ export interface Seals {
 export const STAGE = 'stage';
 
 const TIMEOUT = 5000;
-const BOTH_TYPES = /barrier seal type of "([\w-]+)" does not match (?:loaded|expected) type of "([\w-]+)"/;
+const BOTH_TYPES = /barrier seal type of "[\w-]+" does not match (?:loaded|expected) type of "([\w-]+)"/;
 
 /** @throws QuorateError `cancelled` only. */
 export async function lookAt(run: Pick<Run, 'signal'>, peer: Peer): Promise<Look> {
   const options = { signal: run.signal, timeout: TIMEOUT };
   try {
     const reply = await peer.session().request('GET', 'sys/seal-status', undefined, options);
-    const [, stored, type] = reply.errors.map((text) => BOTH_TYPES.exec(text)).find((found) => found !== null) ?? [];
-    if (reply.status === 500 && stored !== undefined && type !== undefined) {
-      const leader = await peer.leader(options).catch((error: unknown) => {
-        if (isQuorateError(error, 'sealed')) return undefined;
-        throw error;
-      });
-      return leader === undefined ? { kind: 'failed', type } : { kind: 'open', type, stored, leads: leader.isSelf };
-    }
+    const [, type] = reply.errors.map((text) => BOTH_TYPES.exec(text)).find((found) => found !== null) ?? [];
+    if (reply.status === 500 && type !== undefined) return await lookAtPending(peer, type, options);
     const seal = await peer.sealStatus(options);
     if (!seal.initialised) return { kind: 'uninitialised' };
     if (seal.sealed) return { kind: 'sealed', type: seal.type, seal };
+    if (seal.flavour === 'vault' && seal.migration) return await lookAtPending(peer, seal.type, options);
     const { isSelf: leads } = await peer.leader(options);
-    return { kind: 'open', type: seal.type, stored: seal.type, leads };
+    return { kind: 'open', type: seal.type, pending: false, leads };
   } catch (error) {
     assertFault(error);
     return { kind: 'away', why: error.message };
+  }
+}
+
+/** A peer whose migration failed does not report itself as sealed, except when it is asked for the leader (both servers). */
+async function lookAtPending(peer: Peer, type: string, options: CallOptions): Promise<Look> {
+  try {
+    return { kind: 'open', type, pending: true, leads: (await peer.leader(options)).isSelf };
+  } catch (error) {
+    if (isQuorateError(error, 'sealed')) return { kind: 'failed', type };
+    throw error;
   }
 }
 
@@ -82,7 +88,7 @@ export function isOver(
 
 /** Whether the peer says that the cluster's keys are under the new seal; where both are of one type, a leader that is over. */
 export function isMigrated(run: Pick<Run, 'events'>, peer: Peer, look: Look, seals: Seals): boolean {
-  if (look.kind !== 'open' || look.stored !== seals.to) return false;
+  if (look.kind !== 'open' || look.type !== seals.to || look.pending) return false;
   return seals.from !== seals.to || (look.leads && isOver(run, peer, look, seals));
 }
 
@@ -98,8 +104,8 @@ export function describeLook(look: Look): string {
     case 'sealed':
       return `sealed, seal ${look.type}, migration ${look.seal.migration ? 'pending' : 'not pending'}`;
     case 'open':
-      return look.type === look.stored
-        ? `open, seal ${look.type}, migration not pending`
-        : `open, seal ${look.type} in its configuration, while the cluster's keys are under ${look.stored}`;
+      return look.pending
+        ? `open, seal ${look.type} in its configuration, while the cluster's keys are under another seal`
+        : `open, seal ${look.type}, migration not pending`;
   }
 }

@@ -27,6 +27,8 @@ export const migrateSealScript = v.strictObject({
   /** Printed when it is wanted; without them only the types are named. */
   'stanza': v.optional(stanza),
   'old-stanza': v.optional(stanza),
+  /** The token of the new transit seal, and the CA of its key service, for a trial from this machine. */
+  'try-seal': v.optional(v.strictObject({ 'token-file': filePath, 'ca': v.optional(filePath) })),
   /** Where the snapshot from before the migration goes, and what becomes of it. */
   'snapshot': v.optional(v.strictObject({ folder: v.optional(filePath), kept: line, destroyed: line })),
 });

@@ -2,6 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { defined } from '../../../core/defined.ts';
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
 import type { Peer } from '../../../vault/peer.ts';
+import { serverCli } from '../../../vault/server-cli.ts';
 import type { Given } from '../../asking.ts';
 import { askUntil, restartByHand } from '../../by-hand.ts';
 import { faultsIn, isAccepted } from '../../findings.ts';
@@ -13,6 +14,7 @@ import { named } from '../../unseal/target.ts';
 import { bringOver, instruction, recordStage, waitUntilOpen } from './bring-over.ts';
 import { describeLook, isMigrated, isOver, lookAt, lookAtAll, type Seals, STAGE } from './look.ts';
 import { type MigrateSealScript, SHAMIR } from './script.ts';
+import { NEW_SEAL, trySeal } from './try-seal.ts';
 import { checksOf } from '../../record/events.ts';
 
 const FINAL = 'final';
@@ -111,6 +113,7 @@ export function stepDownStep(script: MigrateSealScript): Step {
     done: (run) => areMigrated(run, script),
     async run(run) {
       const [first, ...others] = run.cluster.peers;
+      await assertSealWorks(run, script);
       if (first !== undefined && others.length === 0) {
         await keeping((kept) => bringOver(run, first, { script, phase: 'before', kept }));
       } else if (!(await areMigrated(run, script))) {
@@ -148,10 +151,19 @@ export function stepDownStep(script: MigrateSealScript): Step {
   };
 }
 
+/** Hours may have passed since the preflight, and the next action puts the keys under the new seal. */
+async function assertSealWorks(run: Run, script: MigrateSealScript): Promise<void> {
+  if (isAccepted(run, NEW_SEAL)) return;
+  for (const { code, ok, finding, mend } of await trySeal(script, run)) {
+    await run.record({ event: 'check', code, ok, finding, mend });
+    if (!ok) throw new QuorateError('not-ready', finding, { hint: `${mend ?? ''} Then resume the ceremony.` });
+  }
+}
+
 function cannotEncrypt(failed: Awaited<ReturnType<typeof lookAtAll>>): QuorateError {
   const why = failed.map(({ peer, look }) => named(peer.name, describeLook(look))).join('; ');
   return new QuorateError('not-ready', why, {
-    hint: 'Its log says why; for an HSM, so does quorate hsm doctor there. Often the server lacks rights or variables that you have. Fix it on every peer, restart only this one, and resume the ceremony.',
+    hint: 'Its log says why; for an HSM, so does quorate hsm doctor there. Often the key service is unreachable, or the server lacks a token, permissions or variables. Fix it on every peer, restart only this one, and resume the ceremony.',
   });
 }
 
@@ -174,7 +186,7 @@ async function stepDown(run: Run, seals: Seals): Promise<void> {
   });
   if (refusing === undefined) return;
   await askUntil(run, {
-    say: `This login may not have ${refusing} step down. Do it with one that may: bao operator step-down, there.`,
+    say: `This login may not have ${refusing} step down. Do it there with one that may: ${serverCli()} operator step-down.`,
     why: async () => ((await areMigrated(run, seals)) ? undefined : `${refusing} still leads`),
   });
 }

@@ -5,7 +5,7 @@ import type { RecordLine } from '../../../../src/ceremony/record/events.ts';
 import { QuorateError } from '../../../../src/core/errors.ts';
 import type { Peer } from '../../../../src/vault/peer.ts';
 
-const OPEN: Look = { kind: 'open', type: 'pkcs11', stored: 'pkcs11', leads: false };
+const OPEN: Look = { kind: 'open', type: 'pkcs11', pending: false, leads: false };
 const SAME = { from: 'pkcs11', to: 'pkcs11' };
 
 type Stage = readonly [peer: string, state: string, migration?: boolean];
@@ -46,7 +46,7 @@ it('tells a peer that could not put the keys under its new seal from one that wa
     return lookAt({ signal: new AbortController().signal }, peer);
   };
   const waits = await looksLike(() => Promise.resolve({ isSelf: false }));
-  expect(waits).toEqual({ kind: 'open', type: 'pkcs11', stored: 'shamir', leads: false });
+  expect(waits).toEqual({ kind: 'open', type: 'pkcs11', pending: true, leads: false });
   const failed = await looksLike(() => Promise.reject(new QuorateError('sealed', 'a is sealed and knows no leader')));
   expect(describeLook(failed)).toBe('it has sealed itself, because it cannot encrypt with its new seal (pkcs11)');
 });
