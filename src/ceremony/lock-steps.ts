@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import { isQuorateError, QuorateError } from '../core/errors.ts';
 import type { Session } from '../vault/peer.ts';
 import { clearAway } from './deadline.ts';
@@ -13,7 +14,16 @@ import { lookForOperations } from './rotation/under-way.ts';
 import { surveyPeers } from './survey.ts';
 
 export const LOCK = 'lock';
-const UNSETTLED = new Set<string>(['outcome-unknown', 'server-timeout', 'server-unreachable', 'server-error']);
+/** After these a write may have taken effect: a change of the active node ends requests in each of these ways. */
+const UNSETTLED = new Set<string>([
+  'outcome-unknown',
+  'server-timeout',
+  'server-unreachable',
+  'server-error',
+  'sealed',
+]);
+const MAX_LOCK_ATTEMPTS = 3;
+const LOCK_RETRY_MS = 500;
 
 /** The claim of this ceremony, from its record: a resumed one has the same. */
 function claimOf({ events }: Run): LockClaim {
@@ -27,7 +37,7 @@ export const lockStep: Step = freeingOnError({
   title: 'the ceremony lock is taken, so that no other ceremony runs on this cluster',
   who: 'administrator',
   done: (run) => withLeading(run, (session) => holdsLock(run, session)),
-  run: (run) => withLeading(run, (session) => takeLock(run, session)),
+  run: takeLock,
 });
 
 export const unlockStep: Step = freeingOnError({
@@ -35,7 +45,7 @@ export const unlockStep: Step = freeingOnError({
   title: 'the ceremony lock is released',
   who: 'administrator',
   done: (run) => withLeading(run, async (session) => !(await holdsLock(run, session))),
-  run: (run) => withLeading(run, (session) => freeLock(run, session)),
+  run: (run) => withLeading(run, (session, isRepeat) => freeLock(run, session, isRepeat)),
 });
 
 /**
@@ -54,7 +64,7 @@ export function freeingOnError(step: Step, isClean: (run: Run) => boolean | Prom
         if (isQuorateError(error, 'deadline-passed')) await clearAway(run);
         if (!tookLock(run)) throw error;
         try {
-          if (await isClean(run)) await withLeading(run, (session) => freeLock(run, session));
+          if (await isClean(run)) await withLeading(run, (session, isRepeat) => freeLock(run, session, isRepeat));
         } catch (second) {
           // The error that led here says more.
           if (!isQuorateError(second)) throw second;
@@ -77,11 +87,25 @@ export async function holdsLock(run: Run, session: Session): Promise<boolean> {
  * @throws QuorateError `ceremony-locked` when another ceremony holds it, and nobody agreed to take it over or some
  *   peer is not seen idle; `server-unsupported` without a store, unless that was accepted.
  */
-export async function takeLock(run: Run, session: Session): Promise<void> {
+export async function takeLock(run: Run): Promise<void> {
   const claim = claimOf(run);
+  const seen: { from?: LockClaim; unsettled?: true } = {};
+  const options = {
+    async mayTakeOver(holder: LockClaim): Promise<boolean> {
+      if (seen.from?.ceremony !== holder.ceremony && !(await mayTakeOver(run, holder))) return false;
+      seen.from = holder;
+      return true;
+    },
+  };
   try {
     // Not to be interrupted between the lock and the line that says who has it.
-    const from = await acquireLock(session, claim, { mayTakeOver: (holder) => mayTakeOver(run, holder) });
+    await withLeading(run, (session) =>
+      acquireLock(session, claim, options).catch((error: unknown) => {
+        if (isUnsettled(error)) seen.unsettled = true;
+        throw error;
+      }),
+    );
+    const { from } = seen;
     if (from !== undefined) {
       await run.record({
         event: 'exception',
@@ -94,8 +118,8 @@ export async function takeLock(run: Run, session: Session): Promise<void> {
     await run.record({ event: 'lock', state: 'taken' });
   } catch (error) {
     if (!isQuorateError(error, 'server-unsupported') || !isAccepted(run, LOCK)) {
-      // A write whose reply was lost may have taken it.
-      if (isQuorateError(error) && UNSETTLED.has(error.code)) await releaseLock(session, claim).catch(() => false);
+      // A write whose reply was lost may have taken it: `freeingOnError` releases it then, or says that it could not.
+      if (seen.unsettled === true) await run.record({ event: 'lock', state: 'uncertain' });
       throw error;
     }
     await run.record({
@@ -110,16 +134,17 @@ export async function takeLock(run: Run, session: Session): Promise<void> {
 
 /**
  * Frees the lock, where there is one and it is this ceremony's.
+ * @param isRepeat an earlier attempt may have released it.
  * @throws QuorateError as `releaseLock`, but not for want of a store where that was accepted.
  */
-export async function freeLock(run: Run, session: Session): Promise<void> {
+export async function freeLock(run: Run, session: Session, isRepeat = false): Promise<void> {
   // Also when somebody interrupts: no signal.
   const freed = await releaseLock(session, claimOf(run)).catch((error: unknown) => {
     if (!isQuorateError(error, 'server-unsupported') || !isAccepted(run, LOCK)) throw error;
     return undefined;
   });
   if (freed === undefined) await run.record({ event: 'note', text: 'there is no ceremony lock, as was accepted' });
-  else await run.record({ event: 'lock', state: freed ? 'released' : 'lost' });
+  else await run.record({ event: 'lock', state: freed || isRepeat ? 'released' : 'lost' });
 }
 
 /**
@@ -134,9 +159,21 @@ export async function tellNonce(run: Run, session: Session, nonce: string): Prom
   }
 }
 
-/** The lock is the cluster's, also where the ceremony is a namespace's. */
-async function withLeading<T>(run: Run, use: (session: Session) => Promise<T>): Promise<T> {
-  return withLogin(run, await clusterLeader(run), use);
+const isUnsettled = (error: unknown): boolean => isQuorateError(error) && UNSETTLED.has(error.code);
+
+/**
+ * Uses the lock at the cluster's active node, also where the ceremony is a namespace's. Every use reads the lock before it
+ * writes, so it is repeated at the next active node when this one steps down or fails meanwhile.
+ */
+async function withLeading<T>(run: Run, use: (session: Session, isRepeat: boolean) => Promise<T>): Promise<T> {
+  for (let attempt = 1; ; attempt += 1) {
+    try {
+      return await withLogin(run, await clusterLeader(run), (session) => use(session, attempt > 1));
+    } catch (error) {
+      if (!isUnsettled(error) || attempt === MAX_LOCK_ATTEMPTS) throw error;
+      await sleep(LOCK_RETRY_MS, undefined, { signal: run.signal });
+    }
+  }
 }
 
 /**

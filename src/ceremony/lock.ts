@@ -42,10 +42,10 @@ type LockState =
   /** There is no KV store of version 2 there. */
   | { readonly kind: 'missing' };
 
-/** Whether the record says that this ceremony took the lock, and not that it gave it back. */
+/** Whether the record says that this ceremony took the lock or may have, and not that it gave it back. */
 export function tookLock({ events }: Pick<Run, 'events'>): boolean {
   const last = events.findLast((one) => one.event === 'lock');
-  return last?.event === 'lock' && last.state === 'taken';
+  return last?.event === 'lock' && (last.state === 'taken' || last.state === 'uncertain');
 }
 
 /** Nobody holds it. */
@@ -54,24 +54,16 @@ const FREE: LockClaim = { ceremony: '', kind: '', who: '', nonce: '' };
 /**
  * Takes the lock, or finds that this ceremony has it already (it was resumed). A write whose reply was lost is settled
  * by reading back.
- * @returns the holder whose lock was taken over, or undefined.
  * @throws QuorateError `ceremony-locked` naming the holder; `server-unsupported` when the store is missing;
  *   `denied`, `server-error`, `server-response`.
  */
-export async function acquireLock(
-  session: Session,
-  own: LockClaim,
-  options: AcquireOptions = {},
-): Promise<LockClaim | undefined> {
-  let taken: LockClaim | undefined;
+export async function acquireLock(session: Session, own: LockClaim, options: AcquireOptions = {}): Promise<void> {
   await amend(session, options, async (holder) => {
     if (holder === undefined) return own;
     if (holder.ceremony === own.ceremony) return undefined;
     if (!(await (options.mayTakeOver?.(holder) ?? Promise.resolve(false)))) throw locked(holder);
-    taken = holder;
     return own;
   });
-  return taken;
 }
 
 /**

@@ -1,6 +1,5 @@
 import type { Run, Step } from '../kind.ts';
 import { freeingOnError, notIdle, takeLock, unlockStep } from '../lock-steps.ts';
-import { withActive } from '../leadership.ts';
 import { surveyCluster } from '../survey.ts';
 import { currentAttempt } from './attempt.ts';
 import { coldStep, liveStep, openWithNew } from './cold.ts';
@@ -61,7 +60,7 @@ export function openStep(plan?: Plan): Step {
       if (attempt?.live?.set === 'new' && plan?.purpose === 'rotate-root-key') await openWithNew(run, plan);
       // Sealed for its proof by a session that was interrupted, and locked still: the proof opens it.
       if (run.cluster.namespace !== undefined && attempt?.live !== undefined && (await isShut(run))) return;
-      await withActive(run, (session) => takeLock(run, session));
+      await takeLock(run);
       await sweep(run, attempt === undefined ? {} : { keep: new Set([attempt.nonce]) });
     },
   };
