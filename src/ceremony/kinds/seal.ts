@@ -1,5 +1,7 @@
 import * as v from 'valibot';
 import { assertFault, QuorateError } from '../../core/errors.ts';
+import { counted } from '../../core/layout.ts';
+import { type Finding, notice } from '../findings.ts';
 import { showRemotely } from '../remote/showing.ts';
 import type { Kind, PreflightRun, Run, Step } from '../kind.ts';
 import { liveFindings } from '../preflight.ts';
@@ -11,7 +13,7 @@ import { checksOf } from '../record/events.ts';
 import { COMMON, participantFaults } from '../script.ts';
 import { type PeerSurvey, surveyCluster } from '../survey.ts';
 import { shownCustodians } from '../taking-part.ts';
-import { openSessions, sealAll } from './seal/seal-all.ts';
+import { countStandbysToStop, openSessions, sealAll } from './seal/seal-all.ts';
 
 const sealScript = v.strictObject({
   'ceremony': v.literal('seal'),
@@ -42,12 +44,20 @@ export const seal: Kind<SealScript> = {
         finding: `${surveys.length - mute.length} of ${surveys.length} peers answer`,
         ...(mute.length < surveys.length ? {} : { mend: 'Stop the servers: they are sealed when they start again.' }),
       },
+      ...byHandNotice(countStandbysToStop(surveys)),
       ...(await liveFindings(answering(run, surveys), surveys)),
     ];
   },
 
   steps: (script): readonly Step[] => [unlessSealed(lockStep), freeingOnError(quorumStep(script)), sealStep()],
 };
+
+function byHandNotice(count: number): readonly Finding[] {
+  if (count === 0) return [];
+  const servers = counted(count, 'server', 'servers');
+  const text = `Vault seals only the active node, and the last standby is never elected. ${servers} must be stopped or restarted by hand; the ceremony says which.`;
+  return [notice('by-hand', text)];
+}
 
 /** What a peer that does not answer holds cannot be seen, and is no reason to leave the others open. */
 function answering(run: PreflightRun, surveys: readonly PeerSurvey[]): PreflightRun {

@@ -1,11 +1,14 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { assertFault, QuorateError } from '../../../core/errors.ts';
+import { assertFault, isQuorateError, QuorateError } from '../../../core/errors.ts';
 import type { Peer, Session } from '../../../vault/peer.ts';
+import { askUntil } from '../../by-hand.ts';
 import type { Run } from '../../kind.ts';
-import { isOpen, surveyCluster } from '../../survey.ts';
+import { isOpen, type PeerSurvey, surveyCluster, surveyPeer } from '../../survey.ts';
 
-/** A new leader is elected after each that is sealed (HashiCorp Vault seals only leaders). */
-const PATIENCE = 15_000;
+/** Vault seals only the active node, so an election follows each. With Raft's default timing one takes up to 10 s. */
+const ELECTION_MS = 30_000;
+/** OpenBao needs no election. */
+const RETRY_MS = 15_000;
 const POLL = 500;
 /**
  * One that has stopped leading since it started now and then never answers a seal, nor anything after it (OpenBao 2.7.2).
@@ -28,11 +31,12 @@ export async function openSessions(run: Run): Promise<ReadonlyMap<Peer, Session>
 }
 
 /**
- * Standbys first, the leader last: no election comes in between (OpenBao 2.7.2 seals standbys). A standby of HashiCorp
- * Vault 1.14.0 refuses (`vault cannot seal when in standby mode`): it is tried again when it leads.
+ * Standbys first, the leader last: no election comes in between (OpenBao 2.7.2 seals standbys). A standby of Vault
+ * refuses (`vault cannot seal when in standby mode`): it is tried again when it leads, or stopped by hand where too few
+ * peers are left to elect it.
  */
 export async function sealAll(run: Run, sessions: ReadonlyMap<Peer, Session>): Promise<void> {
-  const deadline = Date.now() + PATIENCE;
+  let [openBefore, sealedOneAt] = [Infinity, Date.now()];
   const why = new Map<string, string>();
   for (;;) {
     const surveys = await surveyCluster(run, ANSWERS_WITHIN);
@@ -52,10 +56,40 @@ export async function sealAll(run: Run, sessions: ReadonlyMap<Peer, Session>): P
       );
       return;
     }
-    if (Date.now() > deadline) {
-      throw stillOpen(left.map(({ peer }) => ({ peer: peer.name, why: why.get(peer.name) ?? 'it took the call' })));
+    if (left.length < openBefore) [openBefore, sealedOneAt] = [left.length, Date.now()];
+    const reasons = left.map(({ peer }) => ({ peer: peer.name, why: why.get(peer.name) ?? 'it took the call' }));
+    const isVault = left.every(({ seal }) => seal?.flavour === 'vault');
+    const isLate = Date.now() - sealedOneAt > (isVault ? ELECTION_MS : RETRY_MS);
+    if (
+      isVault &&
+      left.every(({ state }) => state === 'standby') &&
+      (isLate || left.length <= countStandbysToStop(after))
+    ) {
+      await stopByHand(run, left).catch((error: unknown) => {
+        throw isQuorateError(error, 'terminal-needed') ? stillOpen(reasons) : error;
+      });
+    } else if (isLate) {
+      throw stillOpen(reasons);
     }
     await sleep(POLL, undefined, { signal: run.signal });
+  }
+}
+
+/** How many peers no call can seal: on Vault with Raft, the standbys that are left when the majority is sealed. */
+export function countStandbysToStop(surveys: readonly PeerSurvey[]): number {
+  const isVaultOnRaft = surveys.some(({ seal }) => seal?.flavour === 'vault' && seal.storageType === 'raft');
+  return isVaultOnRaft ? Math.floor(surveys.length / 2) : 0;
+}
+
+async function stopByHand(run: Run, standbys: readonly PeerSurvey[]): Promise<void> {
+  for (const { peer, seal } of standbys) {
+    // A restart would unseal it again.
+    const action = seal?.recoverySeal === true ? 'Stop' : 'Restart';
+    await askUntil(run, {
+      say: `${action} the server of ${peer.name}, by hand: Vault cannot seal a standby, and too few peers are left to elect it.`,
+      why: async () =>
+        isOpen(await surveyPeer(peer, { signal: run.signal })) ? `${peer.name} is still unsealed` : undefined,
+    });
   }
 }
 
