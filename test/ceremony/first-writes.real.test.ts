@@ -156,7 +156,7 @@ describe('first writes', () => {
 });
 
 describeOn('vault')('first writes on HashiCorp Vault', () => {
-  const live = sharedCluster({ peers: 1, flavour: 'vault' });
+  const live = sharedCluster({ peers: 1, audit: false });
 
   it('are made once, the audit device too, and found again', async () => {
     const [peer] = peersOf(live().cluster);

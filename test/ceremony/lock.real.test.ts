@@ -14,6 +14,7 @@ import { callPeer, type LiveCluster, sharedCluster } from '../support/cluster.ts
 import { type Fault, startCuttingProxy } from '../support/cutting-proxy.ts';
 import { codeOf } from '../support/errors.ts';
 import { ceremonyToken, quorumCeremony } from '../support/quorum.ts';
+import { PATHS } from '../support/server.ts';
 
 const PATH = 'quorate/data/ceremony-lock';
 
@@ -79,7 +80,9 @@ describe('the ceremony lock', () => {
     expect(await codeOf(acquireLock(session, second, { mayTakeOver: () => Promise.resolve(false) }))).toBe(
       'ceremony-locked',
     );
-    expect(await acquireLock(session, second, { mayTakeOver: () => Promise.resolve(true) })).toMatchObject(first);
+    const holders: LockClaim[] = [];
+    await acquireLock(session, second, { mayTakeOver: (holder) => Promise.resolve(holders.push(holder) > 0) });
+    expect(holders).toMatchObject([first]);
     expect(await codeOf(updateNonce(session, first, 'x'))).toBe('ceremony-locked');
     expect(await releaseLock(session, first)).toBe(false);
     expect(await readLock(session)).toMatchObject({ holder: { ceremony: second.ceremony } });
@@ -123,7 +126,7 @@ describe('the ceremony lock', () => {
     const refused = await quorumCeremony({ peers, token, script });
     expect(await codeOf(refused.start())).toBe('preflight-failed');
 
-    const attempt = 'sys/generate-root-token/attempt';
+    const attempt = `${PATHS.generateRoot}/attempt`;
     await callPeer(live.cluster, 0, 'POST', attempt, { token: live.rootToken, body: {} });
     const busy = new Map([...accepted, ['under-way', 'nobody is at it']]);
     const early = await quorumCeremony({ peers, token, script, setting: { accepted: busy } });

@@ -3,8 +3,10 @@ import { join } from 'node:path';
 import { defined } from '../../src/core/defined.ts';
 import { callPeer, freshCluster, leaderIndex } from '../support/cluster.ts';
 import { at } from '../support/http.ts';
+import { PATHS } from '../support/server.ts';
 import { waitUntil } from '../support/wait.ts';
 import type { ThrowawayCluster } from '../../src/rehearsal/cluster.ts';
+import { dataOf } from '../../src/vault/responses.ts';
 
 /** Shares of one generation, in hexadecimal. */
 export interface ShareList {
@@ -119,16 +121,17 @@ export class Judge {
   async #recovers({ shares, threshold }: ShareList, token: string): Promise<boolean> {
     await waitUntil('the copy leads', async () => (await leaderIndex(this.#cluster)) !== undefined);
     const put = (path: string, body: unknown) =>
-      callPeer(this.#cluster, 0, 'PUT', `sys/rotate/recovery/${path}`, { token, body });
+      callPeer(this.#cluster, 0, 'PUT', `${PATHS.rotateRecovery}/${path}`, { token, body });
     const started = await waitUntil('the copy rotates', async () => {
       const reply = await put('init', { secret_shares: 1, secret_threshold: 1 });
       return reply.status === 200 && reply.body;
     });
-    const nonce = at(started, 'data', 'nonce');
+    const nonce = at(dataOf(started), 'nonce');
     let last: unknown;
     for (const key of shares.slice(0, threshold)) last = (await put('update', { key, nonce })).body;
-    const complete = at(last, 'data', 'complete') === true;
-    if (!complete) await callPeer(this.#cluster, 0, 'DELETE', 'sys/rotate/recovery/init', { token, body: { nonce } });
+    const complete = at(dataOf(last), 'complete') === true;
+    if (!complete)
+      await callPeer(this.#cluster, 0, 'DELETE', `${PATHS.rotateRecovery}/init`, { token, body: { nonce } });
     return complete;
   }
 

@@ -11,6 +11,7 @@ import type { ThrowawayCluster } from '../../src/rehearsal/cluster.ts';
 import { atThisEnd } from '../support/at-end.ts';
 import {
   callPeer,
+  enableAudit,
   freshCluster,
   leaderIndex,
   type LiveCluster,
@@ -34,10 +35,6 @@ export const HOLDERS = ['Dora', 'Eve', 'Fay'] as const;
 const ADMINISTRATOR = 'Erin';
 export const CLUSTER = 'test';
 export const WITNESS = 'quorate/data/witness';
-
-/** A static seal, for clusters that open themselves. */
-export const STATIC_SEAL =
-  'seal "static" {\n  current_key_id = "one"\n  current_key = "MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY="\n}';
 
 /** How many shares there are, and how many of them open it. */
 export interface Size {
@@ -143,6 +140,7 @@ export class Lab {
     this.rootToken = String(at(reply.body, 'root_token'));
     if (this.seal === undefined) await unsealAll(this.live());
     await this.ready();
+    await enableAudit(this.live());
     await this.equip();
   }
 

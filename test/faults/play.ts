@@ -1,11 +1,13 @@
 import { defined } from '../../src/core/defined.ts';
 import { WRITES } from '../support/torn-disk.ts';
-import { CALLS, type Cell, type Kind, peersOf } from './cells.ts';
+import { CALLS, type Cell, peersOf } from './cells.ts';
 import { Judge } from './judge.ts';
-import { type Crew, HOLDERS, Lab, makeCrew, type Size, STATIC_SEAL } from './lab.ts';
+import { type Crew, HOLDERS, Lab, makeCrew, type Size } from './lab.ts';
 import { chanceOf } from './random.ts';
 import { arm, armTear, type Strike } from './strike.ts';
 import { type Outcome, play } from './trial.ts';
+import { PATHS } from '../support/server.ts';
+import { autoSeal } from '../support/auto-seal.ts';
 
 /** One trial, as the seed decides it. */
 export interface Job {
@@ -139,7 +141,7 @@ async function playOne(labs: Labs, job: Job, seed: string): Promise<Played> {
     let verifications = 0;
     const hits = (request: string, number: number): boolean => {
       if (!last) return number === place;
-      if (request === 'PUT sys/rotate/root/verify') verifications += 1;
+      if (request === `PUT ${PATHS.rotateRoot}/verify`) verifications += 1;
       return verifications === (job.size ?? lab).threshold;
     };
     const armed = (): Strike =>
@@ -172,7 +174,7 @@ class Labs {
   }
 
   async get(job: Job): Promise<{ readonly lab: Lab; readonly judge: Judge }> {
-    const seal = sealOf(job.cell.kind);
+    const seal = job.cell.kind === 'rotate-recovery-key' ? await autoSeal('one') : undefined;
     const lab = this.#labs.get(keyOf(job)) ?? (await Lab.open({ peers: job.peers, ...defined({ seal }) }, this.#crew));
     this.#labs.set(keyOf(job), lab);
     const judge = this.#judges.get(seal ?? '') ?? (await Judge.open(seal));
@@ -190,10 +192,6 @@ class Labs {
     for (const lab of this.#labs.values()) await lab.close();
     this.#labs.clear();
   }
-}
-
-function sealOf(kind: Kind): string | undefined {
-  return kind === 'rotate-recovery-key' ? STATIC_SEAL : undefined;
 }
 
 /** Which jobs play on the same cluster. */

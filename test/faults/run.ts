@@ -1,12 +1,15 @@
 import { randomBytes } from 'node:crypto';
 import { parseArgs } from 'node:util';
 import { endAll } from '../support/at-end.ts';
+import { SERVER } from '../support/server.ts';
 import { cellsOf } from './cells.ts';
 import { cellJobs, killJobs, KILLS, playAll, tearJobs } from './play.ts';
 import { failed, lineOf, rowsOf, tableOf, waysOf } from './report.ts';
 
 /*
  * npm run faults -- [--trials N] [--seed S] [--only CELLS] [--kills K] [--lanes L] [--format table|json]
+ *
+ * On OpenBao; with QUORATE_TEST_SERVER=vault, on Vault 2.
  *
  * Plays every ceremony against every fault on real clusters, N times, and K kills of the server in the call that makes
  * a rotation take effect. CELLS are kinds, faults, or KIND/FAULT, with commas between them; with `--only kills` there
@@ -32,7 +35,7 @@ const torn = values.only === undefined || values.only === 'torn' ? tearJobs(Numb
 const jobs = [...cellJobs(cells, Number(values.trials)), ...torn, ...killJobs(Number(values.kills))];
 
 async function main(): Promise<void> {
-  console.error(`${jobs.length} trials with --seed ${seed}`);
+  console.error(`${jobs.length} trials on ${SERVER} with --seed ${seed}`);
   const start = Date.now();
   const played = await playAll(jobs, {
     seed,

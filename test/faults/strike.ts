@@ -2,6 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { callPeer, leaderIndex } from '../support/cluster.ts';
 import type { Fault as WireFault } from '../support/cutting-proxy.ts';
 import { at } from '../support/http.ts';
+import { PATHS } from '../support/server.ts';
 import { putBack, writesOn } from '../support/torn-disk.ts';
 import { waitUntil } from '../support/wait.ts';
 import { changes, type Fault } from './cells.ts';
@@ -190,7 +191,7 @@ export function armTear(
   lab.watcher = (request) => {
     if (!changes(request)) return undefined;
     strike.calls += 1;
-    if (request === 'PUT sys/rotate/root/verify') verifications += 1;
+    if (request === `PUT ${PATHS.rotateRoot}/verify`) verifications += 1;
     if (strike.request !== undefined || verifications < threshold) return undefined;
     if (stale && lab.formerKek === undefined) {
       // The first rotation here: nothing is old before it. The next one is struck.

@@ -8,6 +8,7 @@ import { underWay } from '../support/rotation.ts';
 import { planOf } from '../support/root-token.ts';
 import { eventsOf } from '../support/completion.ts';
 import { at } from '../support/http.ts';
+import { FLAVOUR, PATHS } from '../support/server.ts';
 import { waitUntil } from '../support/wait.ts';
 import type { Fault, Kind, Verdict } from './cells.ts';
 import type { Judge, ShareList } from './judge.ts';
@@ -16,6 +17,7 @@ import type { Chance } from './random.ts';
 import { anySealed, attend, bringBack, follow, rejoin, UNSEAL } from './people.ts';
 import { type Sitting, sit } from './room.ts';
 import type { Strike } from './strike.ts';
+import { AUDIT_WRITES, CEREMONY_POLICY } from '../support/ceremony.ts';
 
 export interface Outcome {
   readonly kind: Kind;
@@ -156,8 +158,9 @@ function initScript(lab: Lab): Readonly<Record<string, unknown>> {
     'custodians': lab.custodians(),
     'root-token': { pgp: { file: pgpFile, fingerprint } },
     'first-writes': [
+      ...AUDIT_WRITES,
       { path: 'sys/auth/approle', data: { type: 'approle' } },
-      { path: 'sys/policies/acl/ceremony', data: { policy: INIT_POLICY } },
+      { path: 'sys/policies/acl/ceremony', data: { policy: CEREMONY_POLICY } },
     ],
     'ceremony-login': {
       'method': 'approle',
@@ -167,13 +170,6 @@ function initScript(lab: Lab): Readonly<Record<string, unknown>> {
     },
   };
 }
-
-const INIT_POLICY = `path "sys/rotate/root/*" { capabilities = ["create", "read", "update", "delete"] }
-path "sys/generate-root-token/*" { capabilities = ["create", "read", "update", "delete"] }
-path "auth/token/accessors" { capabilities = ["list", "sudo"] }
-path "auth/token/accessors/" { capabilities = ["list", "sudo"] }
-path "auth/token/lookup-accessor" { capabilities = ["create", "update"] }
-`;
 
 async function liveBy(lab: Lab, record: string | undefined): Promise<string | undefined> {
   if (record === undefined) return undefined;
@@ -191,7 +187,7 @@ async function isUntouched(lab: Lab, kind: Kind, record: string | undefined): Pr
   if (await anySealed(lab)) return false;
   await lab.ready();
   const live = lab.live();
-  const path = lab.seal === undefined ? 'sys/rotate/root/init' : 'sys/rotate/recovery/init';
+  const path = lab.seal === undefined ? `${PATHS.rotateRoot}/init` : `${PATHS.rotateRecovery}/init`;
   if ((await underWay(live, path)).length > 0) return false;
   return at(await attemptOf(live), 'started') === false && (await rootAccessors(live)).length === 1;
 }
@@ -227,7 +223,8 @@ async function disagrees(
   }
   const sets: ShareList[] = [lab.list(live), ...(dead.shares.length === 0 ? [] : [dead])];
   const witnessed = kind === 'init' ? {} : { token: lab.rootToken, witness: lab.witness };
-  const whole = kind === 'rotate-root-key' && !recovered;
+  // Vault has no call that writes the root key again under the same shares.
+  const whole = kind === 'rotate-root-key' && !recovered && FLAVOUR === 'openbao';
   for (const index of lab.cluster.peers.keys()) {
     // After a recovery the others are still to join.
     if (recovered && index > 0) continue;
@@ -244,7 +241,7 @@ async function leftovers(lab: Lab, kind: Kind, told: (nonce: string) => Promise<
   await waitUntil('a peer leads', async () => (await lab.leader()) >= 0);
   await lab.ready();
   const live = lab.live();
-  const path = lab.seal === undefined ? 'sys/rotate/root/init' : 'sys/rotate/recovery/init';
+  const path = lab.seal === undefined ? `${PATHS.rotateRoot}/init` : `${PATHS.rotateRecovery}/init`;
   const busy = await underWay(live, path);
   if (busy.length > 0) return `a rotation is still under way on ${busy.join(', ')}`;
   const attempt = await attemptOf(live);

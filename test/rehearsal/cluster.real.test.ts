@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { loadConfig } from '../../src/config/config.ts';
 import { startCluster } from '../../src/rehearsal/cluster.ts';
-import { baoBinary } from '../support/server.ts';
+import { FLAVOUR, serverBinary } from '../support/server.ts';
 import {
   callPeer,
   copyData,
@@ -45,7 +45,9 @@ describe('a temporary OpenBao cluster', () => {
     const { cluster, rootToken } = shared();
     const reply = await callPeer(cluster, 0, 'GET', 'sys/audit', { token: rootToken });
     expect(Object.keys(at(reply.body, 'data') as object)).toEqual(['main/']);
-    for (const peer of cluster.peers) expect((await stat(peer.auditFile)).isFile()).toBe(true);
+    // A standby of Vault opens no audit device.
+    const auditing = FLAVOUR === 'openbao' ? cluster.peers : cluster.peers.slice(0, 1);
+    for (const peer of auditing) expect((await stat(peer.auditFile)).isFile()).toBe(true);
     expect(await readFile(cluster.peers[0]?.auditFile ?? '', 'utf8')).toContain('sys/audit');
   });
 
@@ -124,7 +126,7 @@ describe('starting a temporary cluster', () => {
 
   it('says what the log of a server says that does not start, and leaves nothing', async () => {
     const folder = join(await temporaryFolder(), 'broken');
-    const start = startCluster({ folder, binary: await baoBinary(), flavour: 'openbao', extra: 'nonsense = [' });
+    const start = startCluster({ folder, binary: await serverBinary(), flavour: FLAVOUR, extra: 'nonsense = [' });
     await expect(start).rejects.toMatchObject({
       code: 'program-failed',
       hint: expect.stringContaining('server.hcl') as string,
@@ -137,7 +139,7 @@ describe('starting a temporary cluster', () => {
     const first = await freshCluster({ peers: 1 });
     const folder = join(await temporaryFolder(), 'second');
     const ports = [first.peers[0]?.port ?? 0];
-    const second = startCluster({ folder, binary: await baoBinary(), flavour: 'openbao', peers: 1, ports });
+    const second = startCluster({ folder, binary: await serverBinary(), flavour: FLAVOUR, peers: 1, ports });
     await expect(second).rejects.toMatchObject({ code: 'program-failed' });
     await first.remove();
   });
@@ -145,7 +147,7 @@ describe('starting a temporary cluster', () => {
   it('does not touch a folder that holds something', async () => {
     const folder = await temporaryFolder();
     await writeFile(join(folder, 'mine'), 'precious');
-    const start = startCluster({ folder, binary: await baoBinary(), flavour: 'openbao' });
+    const start = startCluster({ folder, binary: await serverBinary(), flavour: FLAVOUR });
     await expect(start).rejects.toMatchObject({ code: 'file-exists' });
     expect(await readFile(join(folder, 'mine'), 'utf8')).toBe('precious');
   });
@@ -153,14 +155,14 @@ describe('starting a temporary cluster', () => {
   it('stops when it is interrupted', async () => {
     const folder = join(await temporaryFolder(), 'interrupted');
     const signal = AbortSignal.abort();
-    const start = startCluster({ folder, binary: await baoBinary(), flavour: 'openbao', signal });
+    const start = startCluster({ folder, binary: await serverBinary(), flavour: FLAVOUR, signal });
     await expect(start).rejects.toMatchObject({ code: 'cancelled' });
     expect(processesNaming(folder)).toEqual([]);
   });
 });
 
 describeOn('vault')('a temporary HashiCorp Vault cluster', () => {
-  const shared = sharedCluster({ flavour: 'vault' });
+  const shared = sharedCluster({ audit: false });
 
   it('has three peers with one cluster id, which become voters', async () => {
     const all = await statuses(shared().cluster);

@@ -1,3 +1,4 @@
+// Servers: openbao (the snapshots are of OpenBao clusters)
 import { chmod, cp, readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';

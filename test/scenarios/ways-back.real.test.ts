@@ -1,3 +1,4 @@
+// Servers: openbao, vault, vault-1.21
 import { execFile } from 'node:child_process';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -11,18 +12,34 @@ import {
   initialisedCluster,
   leaderIndex,
   type LiveCluster,
+  startAll,
   temporaryFolder,
   unsealAll,
   unsealPeer,
+  waitForAll,
+  waitForVoters,
 } from '../support/cluster.ts';
 import { eventsOf, expectComplete } from '../support/completion.ts';
 import { madeUpCustodians } from '../support/custodians.ts';
 import { codeOf } from '../support/errors.ts';
 import { at } from '../support/http.ts';
+import { describeOn } from '../support/only-on.ts';
+import { quorate } from '../support/quorate.ts';
 import { ceremonyToken, quorumCeremony, rootAccessors } from '../support/quorum.ts';
 import { rosterOf } from '../support/quorum-ceremony.ts';
 import { planOf } from '../support/root-token.ts';
+import { leader } from '../support/rotation-faults.ts';
+import { shareFiles } from '../support/sealed.ts';
+import { SERVER, serverBinary } from '../support/server.ts';
 import { waitUntil } from '../support/wait.ts';
+
+/** A section of the manual's page on recovery, by its heading. */
+function sectionOf(heading: string): string {
+  const sections = readTracked('docs/recovery.md').split('\n## ');
+  const section = sections.find((text) => text.startsWith(heading));
+  if (section === undefined) throw new Error(`docs/recovery.md has no section "${heading}"`);
+  return section;
+}
 
 describe('when all root tokens are gone (L10)', () => {
   let live: LiveCluster;
@@ -30,7 +47,7 @@ describe('when all root tokens are gone (L10)', () => {
   let token: string;
 
   beforeAll(async () => {
-    live = await initialisedCluster({ peers: 1 });
+    live = await initialisedCluster({ voters: true });
     await ceremonyToken(live);
     const body = { policies: ['ceremony'], ttl: '1h' };
     const made = await callPeer(live.cluster, 0, 'POST', 'auth/token/create-orphan', { token: live.rootToken, body });
@@ -54,19 +71,33 @@ describe('when all root tokens are gone (L10)', () => {
   });
 
   it('and without that login, the commands of the manual make one from the shares without any token', async () => {
-    const attempt = () => callPeer(live.cluster, 0, 'PUT', 'sys/generate-root/attempt', { body: {} });
-    expect((await attempt()).status).toBe(405);
-    const file = join(live.cluster.peers[0]?.folder ?? '', 'server.hcl');
-    const config = await readFile(file, 'utf8');
-    const flag = 'disable_unauthed_generate_root_endpoints = false';
-    await writeFile(file, config.replace('listener "tcp" {', `listener "tcp" {\n  ${flag}`));
-    await live.cluster.restart(0);
-    await unsealAll(live);
-    const section = readTracked('docs/recovery.md')
-      .split('\n## ')
-      .find((text) => text.startsWith('No root token is left'));
-    const [start = '', give = '', decode = ''] = section?.split('```')[1]?.replace('sh\n', '').split('\n\n') ?? [];
-    const { address = '' } = live.cluster.peers[0] ?? {};
+    const { cluster } = live;
+    const section = sectionOf('No root token is left');
+    const active = await leader(live);
+    const attempt = await callPeer(cluster, active, 'GET', 'sys/generate-root/attempt');
+    expect(attempt.status).toBe({ 'openbao': 405, 'vault': 403, 'vault-1.21': 200 }[SERVER]);
+    const changeConfig = async (index: number, change: (text: string) => string): Promise<void> => {
+      const file = join(cluster.peers[index]?.folder ?? '', 'server.hcl');
+      await writeFile(file, change(await readFile(file, 'utf8')));
+    };
+    let asked = active;
+    if (SERVER === 'openbao') {
+      const [flag = ''] = /disable_unauthed_generate_root_endpoints = \w+/.exec(section) ?? [];
+      asked = (active + 1) % 3;
+      await changeConfig(asked, (text) => text.replace('listener "tcp" {', `listener "tcp" {\n  ${flag}`));
+      await cluster.restart(asked);
+      await unsealAll(live);
+    } else if (SERVER === 'vault') {
+      const [setting = ''] = /enable_unauthenticated_access = \[.*?\]/.exec(section) ?? [];
+      await changeConfig(active, (text) => `${setting}\n${text}`);
+      await cluster.kill(active, 'SIGHUP');
+    }
+    await waitUntil(
+      'the endpoint is open',
+      async () => (await callPeer(cluster, asked, 'GET', 'sys/generate-root/attempt')).status === 200,
+    );
+    const [start = '', give = '', decode = ''] = section.split('```')[1]?.replace('sh\n', '').split('\n\n') ?? [];
+    const { address = '' } = cluster.peers[asked] ?? {};
     const typed = async (command: string, values: Readonly<Record<string, string>> = {}): Promise<unknown> => {
       const here = command
         .replace('https://vault-1.example:8200', address)
@@ -130,7 +161,7 @@ describe('two inits at once (L8)', () => {
   });
 });
 
-describe('audit stanzas that differ (L11)', () => {
+describeOn('openbao')('audit stanzas that differ (L11)', () => {
   it('leave nobody to lead after a fail-over: quorate says so, changes nothing, and works once they are the same', async () => {
     const live = await initialisedCluster({ peers: 3, voters: true });
     const token = await ceremonyToken(live);
@@ -168,6 +199,34 @@ describe('audit stanzas that differ (L11)', () => {
     });
     await again.start();
   });
+});
+
+it('a server that lost its disk joins again with the commands of the manual', async () => {
+  const live = await initialisedCluster({ peers: 3, voters: true });
+  const { cluster } = live;
+  const folder = await temporaryFolder();
+  await cluster.stop();
+  await cluster.wipe(2);
+  const config = join(cluster.peers[2]?.folder ?? '', 'server.hcl');
+  await writeFile(config, (await readFile(config, 'utf8')).replaceAll(/ {2}retry_join \{[^}]*\}\n/g, ''));
+  await startAll(cluster);
+  const given = ['--config', cluster.configFile, ...(await shareFiles(folder, live.shares.slice(0, 2)))];
+  const [others = '', joins = '', last = ''] =
+    sectionOf('A server lost its disk').split('```')[1]?.split('\n').slice(1) ?? [];
+  const words = (line: string): string[] => line.replace(/ #.*/, '').split(' ').slice(1);
+
+  const first = await quorate([...words(others), ...given], { cwd: folder });
+  expect(`${first.stdout}${first.stderr}`).toContain('peer-3');
+  const active = cluster.peers[await leader(live)]?.address ?? '';
+  const here = joins
+    .replace('https://vault-1.example:8200', cluster.peers[2]?.address ?? '')
+    .replace('https://vault-2.example:8200', active)
+    .replaceAll('ca.pem', cluster.caFile);
+  await promisify(execFile)(await serverBinary(), words(here), { env: { HOME: folder } });
+  const opened = await quorate([...words(last.replace('vault-1', 'peer-3')), ...given], { cwd: folder });
+  expect(opened.status, opened.stderr).toBe(0);
+  await waitForAll(cluster, 'is unsealed', (status) => status['sealed'] === false);
+  await waitForVoters(live);
 });
 
 it('the only disk that is left of three leads again with the peers.json of the manual', async () => {

@@ -13,19 +13,24 @@ import type { MadeUpCustodian } from '../../src/rehearsal/custodians.ts';
 import { madeUpPeople } from '../../src/rehearsal/people.ts';
 import { connectPeer } from '../../src/vault/connect.ts';
 import { PAPER_KEYS, readMessage } from './quorum-people.ts';
+import { FLAVOUR, PATHS } from './server.ts';
 import { type Sittings, sittings } from './sittings.ts';
 import type { Peer } from '../../src/vault/peer.ts';
 
 /** Whoever is in a ceremony of the tests: the last holds the key of the root token, all before are custodians. */
 export type Crew = readonly Pick<MadeUpCustodian, 'name' | 'gnupgHome' | 'pgpFile' | 'fingerprint'>[];
 
-export const CEREMONY_POLICY = `path "sys/rotate/root/*" { capabilities = ["create", "read", "update", "delete"] }
-path "sys/rotate/recovery/*" { capabilities = ["create", "read", "update", "delete"] }
-path "sys/generate-root-token/*" { capabilities = ["create", "read", "update", "delete"] }
+export const CEREMONY_POLICY = `path "${PATHS.rotateRoot}/*" { capabilities = ["create", "read", "update", "delete"] }
+path "${PATHS.rotateRecovery}/*" { capabilities = ["create", "read", "update", "delete"] }
+path "${PATHS.generateRoot}/*" { capabilities = ["create", "read", "update", "delete"] }
 path "auth/token/accessors" { capabilities = ["list", "sudo"] }
 path "auth/token/accessors/" { capabilities = ["list", "sudo"] }
 path "auth/token/lookup-accessor" { capabilities = ["create", "update"] }
 `;
+
+/** The first writes that give a cluster its audit device. OpenBao has one in its configuration. */
+export const AUDIT_WRITES =
+  FLAVOUR === 'vault' ? [{ path: 'sys/audit/file', data: { type: 'file', options: { file_path: 'audit.log' } } }] : [];
 
 /** An init script as a plain object; `changes` replace its top-level entries (undefined takes one out). */
 export function initScriptText(crew: Crew, changes: Readonly<Record<string, unknown>> = {}): string {
@@ -42,6 +47,7 @@ export function initScriptText(crew: Crew, changes: Readonly<Record<string, unkn
     'custodians': custodians.map((one) => ({ name: one.name, pgp: pgp(one) })),
     'root-token': { pgp: pgp(root) },
     'first-writes': [
+      ...AUDIT_WRITES,
       { path: 'sys/auth/approle', data: { type: 'approle' } },
       { path: 'sys/policies/acl/ceremony', data: { policy: CEREMONY_POLICY } },
     ],

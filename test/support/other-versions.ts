@@ -16,25 +16,6 @@ const refused = (status: number, ...errors: readonly string[]): Fault => ({
   body: { errors },
 });
 
-/**
- * HashiCorp Vault Enterprise 2.x, by its documentation, with `redact_version`: rekeys and root tokens want a token, and a
- * performance standby does not know a new one at once.
- */
-export function vaultTwo(): Watcher {
-  const known = new Set<unknown>();
-  return (request, headers = {}) => {
-    if (request === 'GET sys/seal-status') return edited((body) => ({ ...body, version: '', build_date: '' }));
-    if (request === 'GET sys/health') return edited((body) => ({ ...body, version: '', enterprise: true }));
-    const token = headers['x-vault-token'];
-    if (token === undefined) {
-      return /sys\/(?:rekey|generate-root)/.test(request) ? refused(403, 'permission denied') : undefined;
-    }
-    if (known.has(token)) return undefined;
-    known.add(token);
-    return refused(412, 'required index state not present');
-  };
-}
-
 /** OpenBao before 2.6, by its source: it names `build_date`, and lacks the paths that came later. */
 export function olderOpenBao(version: '2.3.1' | '2.5.1'): Watcher {
   const lacks = version === '2.3.1' ? /sys\/(?:rotate\/|generate-root-token)/ : /sys\/generate-root-token/;

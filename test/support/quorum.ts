@@ -6,6 +6,7 @@ import { callPeer, leaderIndex, type LiveCluster, temporaryFolder } from './clus
 import { at } from './http.ts';
 import { lockStoreAnswers } from './kv.ts';
 import { prepareQuorum, type QuorumCeremony, type QuorumOptions } from './quorum-ceremony.ts';
+import { PATHS } from './server.ts';
 
 /** Ceremonies on a live cluster, with shares in clear and the login that ceremonies/init.yaml leaves. */
 
@@ -56,9 +57,7 @@ export async function rootAccessors({ cluster, rootToken }: LiveCluster): Promis
 /** The attempt to generate a root token, as the leader tells it. */
 export async function attemptOf({ cluster, rootToken }: LiveCluster): Promise<unknown> {
   const leader = (await leaderIndex(cluster)) ?? 0;
-  const status = await callPeer(cluster, leader, 'GET', 'sys/seal-status');
-  const bao = at(status.body, 'commit_date') !== undefined;
-  const path = bao ? 'sys/generate-root-token/attempt' : 'sys/generate-root/attempt';
+  const path = `${PATHS.generateRoot}/attempt`;
   const { body } = await callPeer(cluster, leader, 'GET', path, { token: rootToken });
   return at(body, 'data') ?? body;
 }

@@ -13,6 +13,7 @@ import { loadPrograms } from '../../src/core/programs/programs.ts';
 import type { MadeUpCustodian } from '../../src/rehearsal/custodians.ts';
 import { Secret } from '../../src/core/secret.ts';
 import type { Peer } from '../../src/vault/peer.ts';
+import { dataOf } from '../../src/vault/responses.ts';
 import { peersOf } from './ceremony.ts';
 import { PAPER_KEYS, readMessage } from './quorum-people.ts';
 import { QuorumServers } from './quorum-server.ts';
@@ -27,6 +28,7 @@ import {
 } from './cluster.ts';
 import { at } from './http.ts';
 import { lockStoreAnswers } from './kv.ts';
+import { FLAVOUR, PATHS } from './server.ts';
 import { sittings } from './sittings.ts';
 
 export const share = (hex: string, single = false): Share => parseShare(Secret.fromText(hex), { single });
@@ -186,12 +188,14 @@ function hexX(hex: string, live: Pick<LiveCluster, 'shares'>): string {
 }
 
 /** Whether nothing is under way on any peer that runs. */
-export async function underWay(live: LiveCluster, path = 'sys/rotate/root/init'): Promise<readonly string[]> {
+export async function underWay(live: LiveCluster, path = `${PATHS.rotateRoot}/init`): Promise<readonly string[]> {
   const found: string[] = [];
   for (const [index, peer] of live.cluster.peers.entries()) {
     if (peer.pid === undefined) continue;
     const { body } = await callPeer(live.cluster, index, 'GET', path, { token: live.rootToken });
-    if (at(body, 'data', 'started') === true || at(body, 'started') === true) found.push(peer.name);
+    // A standby of Vault holds no operation, and answers for the active node.
+    if (FLAVOUR === 'vault' && index !== (await leaderIndex(live.cluster))) continue;
+    if (at(dataOf(body), 'started') === true) found.push(peer.name);
   }
   return found;
 }

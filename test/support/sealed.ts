@@ -1,3 +1,5 @@
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import { at } from './http.ts';
 import { callPeer, type LiveCluster, reseal, startAll } from './cluster.ts';
 
@@ -39,4 +41,14 @@ export async function sealAgain(live: LiveCluster): Promise<void> {
 export async function resetPeer({ cluster }: LiveCluster, index: number): Promise<void> {
   const reply = await callPeer(cluster, index, 'PUT', 'sys/unseal', { body: { reset: true } });
   if (reply.status !== 200) throw new Error(`reset answered ${reply.status}`);
+}
+
+/** Writes shares into `folder`. @returns the options that name them, for a command that runs there. */
+export async function shareFiles(folder: string, shares: readonly string[]): Promise<string[]> {
+  const args: string[] = [];
+  for (const [index, share] of shares.entries()) {
+    await writeFile(join(folder, `share-${index}`), share, { mode: 0o600 });
+    args.push('--share-file', `share-${index}`);
+  }
+  return args;
 }

@@ -13,7 +13,28 @@ function selectedServer(): ServerName {
 export const SERVER = selectedServer();
 export const FLAVOUR: Flavour = SERVER === 'openbao' ? 'openbao' : 'vault';
 
-async function binaryOf(server: ServerName): Promise<string> {
+/** The paths of the key operations on the server under test. */
+export const PATHS =
+  FLAVOUR === 'openbao'
+    ? {
+        rotateRoot: 'sys/rotate/root',
+        rotateRecovery: 'sys/rotate/recovery',
+        generateRoot: 'sys/generate-root-token',
+        rotateKeyring: 'sys/rotate/keyring',
+      }
+    : {
+        rotateRoot: 'sys/rekey',
+        rotateRecovery: 'sys/rekey-recovery-key',
+        generateRoot: 'sys/generate-root',
+        rotateKeyring: 'sys/rotate',
+      };
+
+/** The configuration with which Vault takes rekeys and root token generations without a token, as all do before 2.0. */
+export const UNAUTHENTICATED_ACCESS =
+  SERVER === 'vault' ? 'enable_unauthenticated_access = ["rekey", "generate-root"]' : '';
+
+/** The program that the server's variable names, else the one that bin/setup installed, else the one on PATH. */
+export async function binaryOf(server: ServerName): Promise<string> {
   const { flavour, path, variable } = INSTALLED[server];
   const installed = await access(path).then(
     () => path,
@@ -23,7 +44,6 @@ async function binaryOf(server: ServerName): Promise<string> {
   return findServer(flavour, { PATH: process.env['PATH'], [lookedUp]: process.env[variable] ?? installed });
 }
 
-/** The OpenBao program: QUORATE_BAO, else the one that bin/setup installed, else `bao` on PATH. Throws without one. */
 export const baoBinary = (): Promise<string> => binaryOf('openbao');
 
 /** The program of the server under test, or of the given flavour. Throws without one. */

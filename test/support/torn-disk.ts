@@ -1,15 +1,16 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { FLAVOUR } from './server.ts';
 
 /**
- * What a rotation of the root key under a Shamir seal writes, in this order and each on its own (OpenBao 2.7.2): the
+ * What a rotation of the root key under a Shamir seal writes, in this order and each on its own (both servers): the
  * root key wrapped with the key of the shares, the keyring, the root key for standbys, the key of the shares, and the
  * seal's configuration.
  */
 export const WRITES = [
   'core/hsm/barrier-unseal-keys',
   'core/keyring',
-  'core/root-key',
+  FLAVOUR === 'openbao' ? 'core/root-key' : 'core/master',
   'core/shamir-kek',
   'core/seal-config',
 ] as const;

@@ -1,3 +1,4 @@
+// Servers: openbao, vault, vault-1.21
 import { chmod, readdir, readFile, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';

@@ -4,13 +4,14 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { ThrowawayCluster } from '../../../src/rehearsal/cluster.ts';
-import { initScriptText } from '../../support/ceremony.ts';
+import { AUDIT_WRITES, initScriptText } from '../../support/ceremony.ts';
 import { freshCluster, temporaryFolder } from '../../support/cluster.ts';
 import { madeUpCustodians } from '../../support/custodians.ts';
 import { lastRecord, layDesk } from '../../support/desk.ts';
 import { type GnupgHome, gnupgHome } from '../../support/gnupg.ts';
 import { quorate } from '../../support/quorate.ts';
 import { OPEN, standings } from '../../support/sealed.ts';
+import { PATHS } from '../../support/server.ts';
 import type { TestTerminal } from '../../support/terminal.ts';
 import { asks, typeQuorate } from '../../support/typing.ts';
 
@@ -37,11 +38,12 @@ beforeAll(async () => {
     'cluster': 'prod',
     'administrator': { name: 'Erin' },
     'first-writes': [
+      ...AUDIT_WRITES,
       { path: 'sys/auth/userpass', data: { type: 'userpass' } },
       {
         path: 'sys/policies/acl/ceremony',
         data: {
-          policy: ['sys/rotate/root/*', 'sys/generate-root-token/*']
+          policy: [`${PATHS.rotateRoot}/*`, `${PATHS.generateRoot}/*`]
             .map((path) => `path "${path}" { capabilities = ["create", "read", "update", "delete"] }\n`)
             .join(''),
         },

@@ -5,8 +5,10 @@ import { at } from '../../support/http.ts';
 import { PASSWORD, passwordFor } from '../../support/password.ts';
 import { MAIN } from '../../support/quorate.ts';
 import { ceremonyToken } from '../../support/quorum.ts';
+import { PATHS } from '../../support/server.ts';
 import { openTerminal, type TestTerminal } from '../../support/terminal.ts';
 import { asks, typeQuorate, typeShare } from '../../support/typing.ts';
+import { dataOf } from '../../../src/vault/responses.ts';
 
 const shared = sharedCluster({ peers: 1 });
 let folder: string;
@@ -49,8 +51,8 @@ async function loggedIn(): Promise<readonly string[]> {
 /** No rotation, a free lock, and no token of the login: as if nobody had been there. */
 async function expectNothingLeft(): Promise<void> {
   const { cluster, rootToken: token } = shared();
-  const rotation = await callPeer(cluster, 0, 'GET', 'sys/rotate/root/init', { token });
-  expect(at(rotation.body, 'data', 'started')).toBe(false);
+  const rotation = await callPeer(cluster, 0, 'GET', `${PATHS.rotateRoot}/init`, { token });
+  expect(at(dataOf(rotation.body), 'started')).toBe(false);
   const lock = await callPeer(cluster, 0, 'GET', 'quorate/data/ceremony-lock', { token });
   expect(at(lock.body, 'data', 'data', 'ceremony')).toBe('');
   expect(await loggedIn()).toEqual([]);

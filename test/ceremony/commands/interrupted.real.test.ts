@@ -7,8 +7,10 @@ import { lastRecord, layDesk, rosterOf } from '../../support/desk.ts';
 import { at } from '../../support/http.ts';
 import { errorCode, quorate, quorateHere } from '../../support/quorate.ts';
 import { ceremonyToken } from '../../support/quorum.ts';
+import { PATHS } from '../../support/server.ts';
 import type { TestTerminal } from '../../support/terminal.ts';
 import { asks, typeQuorate, typeShare } from '../../support/typing.ts';
+import { dataOf } from '../../../src/vault/responses.ts';
 
 const shared = sharedCluster({ peers: 1 });
 let folder: string;
@@ -78,8 +80,8 @@ const UP_TO: Readonly<Record<string, (terminal: TestTerminal) => Promise<void>>>
 async function left(): Promise<readonly unknown[]> {
   const { cluster, rootToken } = shared();
   const lock = await callPeer(cluster, 0, 'GET', 'quorate/data/ceremony-lock', { token: rootToken });
-  const rotation = await callPeer(cluster, 0, 'GET', 'sys/rotate/root/init', { token: rootToken });
-  return [at(lock.body, 'data', 'data', 'ceremony'), at(rotation.body, 'data', 'started')];
+  const rotation = await callPeer(cluster, 0, 'GET', `${PATHS.rotateRoot}/init`, { token: rootToken });
+  return [at(lock.body, 'data', 'data', 'ceremony'), at(dataOf(rotation.body), 'started')];
 }
 
 describe('a ceremony that ends by itself', () => {

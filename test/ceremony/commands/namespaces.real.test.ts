@@ -1,6 +1,6 @@
 import { cp, readdir, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { beforeAll, describe, expect, it } from 'vitest';
+import { beforeAll, expect, it } from 'vitest';
 import { renderYaml } from '../../../src/core/documents/document.ts';
 import { callPeer, type LiveCluster, sharedCluster, temporaryFolder } from '../../support/cluster.ts';
 import { lastRecord } from '../../support/desk.ts';
@@ -18,7 +18,7 @@ async function desk(live: LiveCluster, namespaces: readonly Readonly<Record<stri
   return folder;
 }
 
-describe('commands in a namespace', () => {
+describeOn('openbao')('commands in a namespace', () => {
   const shared = sharedCluster({ peers: 1 });
   let folder: string;
   let token: string;
@@ -127,7 +127,7 @@ describe('commands in a namespace', () => {
 });
 
 describeOn('vault')('commands in a namespace of HashiCorp Vault', () => {
-  const shared = sharedCluster({ flavour: 'vault', peers: 1 });
+  const shared = sharedCluster({ peers: 1 });
 
   it('are refused: it would act in the root namespace', async () => {
     const folder = await desk(shared(), []);

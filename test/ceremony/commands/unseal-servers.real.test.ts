@@ -1,29 +1,22 @@
+// Servers: openbao, vault, vault-1.21
 import { execFile } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { describe, expect, it } from 'vitest';
-import { baoBinary, FLAVOUR, SERVER } from '../../support/server.ts';
+import { serverBinary, FLAVOUR, SERVER } from '../../support/server.ts';
 import { callPeer, freshCluster, initialise, reseal, temporaryFolder, unsealAll } from '../../support/cluster.ts';
 import { layDesk } from '../../support/desk.ts';
 import { gnupgHome } from '../../support/gnupg.ts';
 import { at } from '../../support/http.ts';
 import { itOn } from '../../support/only-on.ts';
 import { errorCode, quorate, quorateHere } from '../../support/quorate.ts';
-import { OPEN, SEALED, standings } from '../../support/sealed.ts';
+import { OPEN, SEALED, shareFiles, standings } from '../../support/sealed.ts';
 import { waitUntil } from '../../support/wait.ts';
+import { AUTO_SEAL, autoSeal } from '../../support/auto-seal.ts';
 
 const run = promisify(execFile);
-
-async function shareFiles(folder: string, shares: readonly string[]): Promise<string[]> {
-  const args: string[] = [];
-  for (const [index, share] of shares.entries()) {
-    await writeFile(join(folder, `share-${index}`), share, { mode: 0o600 });
-    args.push('--share-file', `share-${index}`);
-  }
-  return args;
-}
 
 describe(SERVER, () => {
   it('one server that no config describes', async () => {
@@ -77,10 +70,10 @@ describe(SERVER, () => {
 
 describe('a cluster that its seal opens', () => {
   it('and whose seal has another key since: no share helps, and none is asked for', async () => {
-    const key = (): string => randomBytes(32).toString('base64');
-    const seal = (text: string): string => `seal "static" {\n  current_key_id = "one"\n  current_key = "${text}"\n}`;
-    const first = key();
-    const cluster = await freshCluster({ peers: 1, seal: seal(first) });
+    const right = await autoSeal('one');
+    // The static seal finds its key by the id, so only the key differs.
+    const wrong = (await autoSeal('two')).replace('current_key_id = "two"', 'current_key_id = "one"');
+    const cluster = await freshCluster({ peers: 1, seal: right });
     const body = { recovery_shares: 1, recovery_threshold: 1 };
     const reply = await callPeer(cluster, 0, 'PUT', 'sys/init', { body });
     const recovery = String(at(reply.body, 'recovery_keys', 0));
@@ -88,14 +81,13 @@ describe('a cluster that its seal opens', () => {
     if (peer === undefined) throw new Error('there is no peer');
     await cluster.stop('SIGTERM');
     const config = join(peer.folder, 'server.hcl');
-    const [right, wrong] = [seal(first), seal(key())];
     await writeFile(config, (await readFile(config, 'utf8')).replace(right, wrong));
     await cluster.start(0);
     const folder = await temporaryFolder();
     const args = ['unseal', '--address', peer.address, '--ca', cluster.caFile];
     const ended = await quorateHere([...args, ...(await shareFiles(folder, [recovery]))], { cwd: folder });
     expect([ended.status, errorCode(ended)]).toEqual([3, 'not-ready']);
-    expect(ended.stderr).toContain('static');
+    expect(ended.stderr).toContain(AUTO_SEAL);
     expect(await standings({ cluster })).toEqual([SEALED]);
     // With its own key it opens itself, and then there is nothing left to do.
     await cluster.stop('SIGTERM');
@@ -108,7 +100,7 @@ describe('a cluster that its seal opens', () => {
 });
 
 describe('other ways to the same shares', () => {
-  it('`bao operator unseal` takes what `quorate custodian decrypt` and gpg alone give', async () => {
+  it("the server's own `operator unseal` takes what `quorate custodian decrypt` and gpg alone give", async () => {
     const home = await gnupgHome();
     const key = await home.generate('Alice', 'ed25519', 'sign,cert');
     await home.addSubkey(key, 'cv25519', 'encr');
@@ -127,8 +119,8 @@ describe('other ways to the same shares', () => {
     expect(byQuorate.status).toBe(0);
     const byGpg = (await home.gpg('--decrypt', join(folder, '1.pgp'))).toString();
     for (const share of [byQuorate.stdout, byGpg]) {
-      await run(await baoBinary(), ['operator', 'unseal', share.trim()], {
-        env: { BAO_ADDR: cluster.peers[0]?.address ?? '', BAO_CACERT: cluster.caFile, HOME: folder },
+      await run(await serverBinary(), ['operator', 'unseal', share.trim()], {
+        env: { VAULT_ADDR: cluster.peers[0]?.address ?? '', VAULT_CACERT: cluster.caFile, HOME: folder },
       });
     }
     expect(await standings({ cluster })).toEqual([OPEN]);

@@ -1,15 +1,24 @@
+// Servers: openbao, vault, vault-1.21
 import { readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { CeremonySetting } from '../../../src/ceremony/engine.ts';
 import type { ThrowawayCluster } from '../../../src/rehearsal/cluster.ts';
-import { staticSeal } from '../../support/auto-unseal.ts';
-import { CEREMONY_POLICY, type Crew, initScriptText, peersOf, prepareCeremony } from '../../support/ceremony.ts';
+import { autoSeal } from '../../support/auto-seal.ts';
+import {
+  AUDIT_WRITES,
+  CEREMONY_POLICY,
+  type Crew,
+  initScriptText,
+  peersOf,
+  prepareCeremony,
+} from '../../support/ceremony.ts';
 import { expectComplete } from '../../support/completion.ts';
 import { callPeer, freshCluster, temporaryFolder } from '../../support/cluster.ts';
 import { madeUpCustodians } from '../../support/custodians.ts';
 import { at } from '../../support/http.ts';
 import { describeOn } from '../../support/only-on.ts';
+import { PATHS } from '../../support/server.ts';
 
 let crew: Crew;
 
@@ -30,7 +39,7 @@ async function initialise(
 }
 
 describe('init', () => {
-  it('takes three peers of OpenBao from nothing to an unsealed cluster without a root token', async () => {
+  it('takes three peers from nothing to an unsealed cluster without a root token', async () => {
     const cluster = await freshCluster();
     const folder = await initialise(cluster);
     const events = await expectComplete(cluster, crew, folder);
@@ -49,6 +58,7 @@ describe('init', () => {
     const cluster = await freshCluster({ peers: 1 });
     const folder = await initialise(cluster, {
       'first-writes': [
+        ...AUDIT_WRITES,
         { path: 'sys/auth/people', data: { type: 'userpass' } },
         { path: 'sys/policies/acl/ceremony', data: { policy: CEREMONY_POLICY } },
       ],
@@ -63,37 +73,21 @@ describe('init', () => {
   });
 
   it('issues recovery shares under a seal that opens by itself', async () => {
-    const cluster = await freshCluster({ seal: staticSeal('one'), peers: 1 });
+    const cluster = await freshCluster({ seal: await autoSeal('one'), peers: 1 });
     const folder = await initialise(cluster);
     const events = await expectComplete(cluster, crew, folder);
     expect(events.some(({ event }) => event === 'share.accepted')).toBe(false);
     expect(events.find(({ event }) => event === 'capability.proved')).toMatchObject({
-      request: expect.stringContaining('rotate/recovery') as string,
+      request: expect.stringContaining(PATHS.rotateRecovery) as string,
     });
     expect(await readFile(join(folder, 'roster.yaml'), 'utf8')).toContain('seal: recovery');
   });
 });
 
 describeOn('vault')('init of HashiCorp Vault', () => {
-  const WRITES = [
-    { path: 'sys/audit/file', data: { type: 'file', options: { file_path: 'audit.log' } } },
-    { path: 'sys/auth/approle', data: { type: 'approle' } },
-    {
-      path: 'sys/policies/acl/ceremony',
-      data: {
-        policy: `path "sys/rekey/*" { capabilities = ["create", "read", "update", "delete", "sudo"] }
-path "sys/generate-root/*" { capabilities = ["create", "read", "update", "delete", "sudo"] }
-path "auth/token/accessors" { capabilities = ["list", "sudo"] }
-path "auth/token/accessors/" { capabilities = ["list", "sudo"] }
-path "auth/token/lookup-accessor" { capabilities = ["create", "update"] }
-`,
-      },
-    },
-  ];
-
   it('enables the audit device first, and proves the way back by rekey', async () => {
-    const cluster = await freshCluster({ flavour: 'vault' });
-    const folder = await initialise(cluster, { 'first-writes': WRITES });
+    const cluster = await freshCluster({ peers: 1 });
+    const folder = await initialise(cluster);
     const events = await expectComplete(cluster, crew, folder);
     expect(events.filter((one) => one.event === 'capability.proved').map(({ request }) => request)).toEqual([
       'PUT and DELETE sys/rekey/init',
@@ -103,10 +97,10 @@ path "auth/token/lookup-accessor" { capabilities = ["create", "update"] }
   });
 
   it('says beforehand that the script makes no audit device, and stops without one where that was accepted', async () => {
-    const cluster = await freshCluster({ flavour: 'vault', peers: 1 });
+    const cluster = await freshCluster({ peers: 1 });
     const isInitialised = async (): Promise<unknown> =>
       at((await callPeer(cluster, 0, 'GET', 'sys/seal-status')).body, 'initialized');
-    const changes = { 'first-writes': WRITES.slice(1) };
+    const changes = { 'first-writes': [{ path: 'sys/auth/approle', data: { type: 'approle' } }] };
     await expect(initialise(cluster, changes)).rejects.toMatchObject({ code: 'preflight-failed' });
     expect(await isInitialised()).toBe(false);
     const accepted = new Map([['audit', 'a test']]);

@@ -1,3 +1,4 @@
+// Servers: openbao (a proxy answers as its older releases do)
 import { describe, expect, it } from 'vitest';
 import { RotationOperation } from '../../../src/ceremony/rotation/operation.ts';
 import { Secret } from '../../../src/core/secret.ts';

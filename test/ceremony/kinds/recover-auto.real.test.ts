@@ -14,6 +14,7 @@ import {
   type RotationTest,
 } from '../../support/rotation.ts';
 import { withProxy } from '../../support/rotation-faults.ts';
+import { PATHS } from '../../support/server.ts';
 import { putBack, writesOn } from '../../support/torn-disk.ts';
 
 const HOLDERS = ['Alice Example', 'Bo Example', 'Cleo Example'];
@@ -65,7 +66,7 @@ describe('recover of a cluster that opens itself', () => {
 
   it('brings the old root key back where its write was torn, and all stays sealed', async () => {
     const { rotation, error } = await tear(
-      { path: 'sys/rotate/root/update', skip: 1, left: ['core/keyring', 'core/root-key'] },
+      { path: `${PATHS.rotateRoot}/update`, skip: 1, left: ['core/keyring', 'core/root-key'] },
       { script: { ceremony: 'rotate-root-key', seal: 'auto' } },
     );
     expect(error).toMatchObject({
@@ -80,7 +81,7 @@ describe('recover of a cluster that opens itself', () => {
   it('brings the old recovery shares back where neither these nor the new ones are live', async () => {
     const crew = await madeUpCustodians('Dora', 'Eve', 'Fay');
     const { rotation, error } = await tear(
-      { path: 'sys/rotate/recovery/verify', skip: 2, left: ['core/recovery-config'] },
+      { path: `${PATHS.rotateRecovery}/verify`, skip: 2, left: ['core/recovery-config'] },
       { crew, script: rotationScript(crew, 3, 'rotate-recovery-key') },
     );
     expect(error).toMatchObject({

@@ -1,3 +1,4 @@
+// Servers: openbao, vault, vault-1.21
 import { appendFile, mkdir, open, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
@@ -20,6 +21,8 @@ import { codeOf } from '../../support/errors.ts';
 import { at } from '../../support/http.ts';
 import { handsOn, valueOf, writeValue } from '../../support/recovery.ts';
 import { opensCold, prepareRotation, rosterOf, type RotationTest } from '../../support/rotation.ts';
+import { PATHS } from '../../support/server.ts';
+import { dataOf } from '../../../src/vault/responses.ts';
 
 const HOLDERS = ['Alice Example', 'Bo Example', 'Cleo Example'];
 const ROTATION = '2027-03-01-rotate-root-key-1a2b3c4d';
@@ -69,12 +72,12 @@ async function takeSnapshot(live: LiveCluster, folder: string): Promise<{ record
 async function rotate(live: LiveCluster): Promise<readonly string[]> {
   const leader = (await leaderIndex(live.cluster)) ?? 0;
   const call = (path: string, body: unknown) =>
-    callPeer(live.cluster, leader, 'PUT', `sys/rotate/root/${path}`, { token: live.rootToken, body });
+    callPeer(live.cluster, leader, 'PUT', `${PATHS.rotateRoot}/${path}`, { token: live.rootToken, body });
   const started = await call('init', { secret_shares: 3, secret_threshold: 2 });
-  const nonce = at(started.body, 'data', 'nonce') ?? at(started.body, 'nonce');
+  const nonce = at(dataOf(started.body), 'nonce') ?? at(started.body, 'nonce');
   let last: unknown;
   for (const key of live.shares.slice(0, live.threshold)) last = (await call('update', { key, nonce })).body;
-  const keys = at(last, 'data', 'keys') ?? at(last, 'keys');
+  const keys = at(dataOf(last), 'keys') ?? at(last, 'keys');
   if (!Array.isArray(keys)) throw new Error('the rotation issued nothing');
   return keys.map(String);
 }

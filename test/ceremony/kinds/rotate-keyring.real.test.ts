@@ -5,6 +5,7 @@ import { eventsOf, faultsOf } from '../../support/completion.ts';
 import { type Fault, startCuttingProxy } from '../../support/cutting-proxy.ts';
 import { at } from '../../support/http.ts';
 import { ceremonyToken, quorumCeremony } from '../../support/quorum.ts';
+import { PATHS } from '../../support/server.ts';
 
 const script = { ceremony: 'rotate-keyring' };
 
@@ -45,7 +46,7 @@ describe('rotate-keyring', () => {
   it.each(FAULTS)('settles a cut $kind by the term', async (fault) => {
     const before = await termOf(live);
     const proxy = await startCuttingProxy(live.cluster);
-    const struck = proxy.cut({ method: 'POST', path: 'sys/rotate/keyring', fault });
+    const struck = proxy.cut({ method: 'POST', path: PATHS.rotateKeyring, fault });
     const ceremony = await quorumCeremony({ peers: peersOf(live.cluster, proxy), token, script });
     await ceremony.start();
     await struck;

@@ -1,3 +1,4 @@
+// Servers: openbao, vault, vault-1.21
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { MadeUpCustodian } from '../../../src/rehearsal/custodians.ts';
 import { autoUnsealed } from '../../support/auto-unseal.ts';
@@ -6,6 +7,7 @@ import { eventsOf, faultsOf } from '../../support/completion.ts';
 import { madeUpCustodians } from '../../support/custodians.ts';
 import { codeOf } from '../../support/errors.ts';
 import { prepareRotation, rosterOf, rotationScript, underWay } from '../../support/rotation.ts';
+import { PATHS } from '../../support/server.ts';
 
 /* What it makes of everything else that servers answer: test/ceremony/rotation. */
 
@@ -33,7 +35,7 @@ describe('rotate-recovery-key', () => {
     expect(events.some((one) => one.event === 'check' && one.code === 'cold' && one.ok)).toBe(true);
     expect(events.some((one) => one.event === 'check' && one.code === 'old-shares' && one.ok)).toBe(true);
     expect(await ceremony.roster()).toMatchObject({ generation: 2, threshold: 3, seal: 'recovery' });
-    expect(await underWay(live, 'sys/rotate/recovery/init')).toEqual([]);
+    expect(await underWay(live, `${PATHS.rotateRecovery}/init`)).toEqual([]);
     const shares = [...ceremony.newShares().values()];
     live = { ...live, shares, threshold: 3 };
     const drill = await prepareRotation({ live, roster: await ceremony.roster(), script: { ceremony: 'drill' } });

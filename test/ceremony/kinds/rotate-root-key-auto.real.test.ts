@@ -17,6 +17,7 @@ import {
   underWay,
 } from '../../support/rotation.ts';
 import { leader, throughFreeze, withProxy } from '../../support/rotation-faults.ts';
+import { PATHS } from '../../support/server.ts';
 import { waitUntil } from '../../support/wait.ts';
 
 const SCRIPT = { ceremony: 'rotate-root-key', seal: 'auto' };
@@ -86,7 +87,7 @@ describe('rotate-root-key of a cluster that unseals itself', () => {
       for (const index of followers) await live.cluster.kill(index, signal);
     };
     void proxy.cut({
-      path: 'sys/rotate/root/update',
+      path: `${PATHS.rotateRoot}/update`,
       skip: 1,
       fault: { kind: 'around', before: () => freeze('SIGSTOP'), after: () => freeze('SIGCONT') },
     });

@@ -21,12 +21,13 @@ import {
   underWay,
 } from '../../support/rotation.ts';
 import { leader, throughFreeze, withProxy } from '../../support/rotation-faults.ts';
+import { PATHS } from '../../support/server.ts';
 
 const HOLDERS = ['Alice', 'Bo', 'Cleo'];
 
-/* On HashiCorp Vault: vault-three-peers.real.test.ts. What it makes of all that servers answer: test/ceremony/rotation. */
+/* What it makes of all that servers answer: test/ceremony/rotation. */
 
-describe('rotate-root-key on three peers of OpenBao', () => {
+describe('rotate-root-key on three peers', () => {
   const shared = sharedCluster({ voters: true });
   let crew: readonly MadeUpCustodian[];
   /** With the shares that open it, as far as the last record says: each test goes on from there. */
@@ -105,7 +106,12 @@ describe('rotate-root-key on three peers of OpenBao', () => {
       disk.fill();
       refused = (await callPeer(live.cluster, leading, 'GET', 'sys/mounts', { token: live.rootToken })).status;
     };
-    void proxy.cut({ path: 'sys/rotate/root/verify', method: 'PUT', skip: 1, fault: { kind: 'around', before: fill } });
+    void proxy.cut({
+      path: `${PATHS.rotateRoot}/verify`,
+      method: 'PUT',
+      skip: 1,
+      fault: { kind: 'around', before: fill },
+    });
     const said: string[] = [];
     const say = (line: string): void => {
       said.push(line);
@@ -128,7 +134,7 @@ describe('rotate-root-key on three peers of OpenBao', () => {
     };
     // After all was seen to be well, until the leader has given up.
     const fault = { kind: 'around', before: () => send('SIGSTOP'), after: () => send('SIGCONT') } as const;
-    void proxy.cut({ path: 'sys/rotate/root/verify', method: 'PUT', skip: 1, fault });
+    void proxy.cut({ path: `${PATHS.rotateRoot}/verify`, method: 'PUT', skip: 1, fault });
     const ceremony = await prepare({ peers });
     const code = await throughFreeze(live, ceremony, () => ceremony.start());
     if (code === 'outcome-unknown') return;

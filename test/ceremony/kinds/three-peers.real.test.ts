@@ -1,4 +1,6 @@
+// Servers: openbao, vault, vault-1.21
 import { beforeAll, describe, expect, it } from 'vitest';
+import type { People } from '../../../src/ceremony/people.ts';
 import type { Roster } from '../../../src/ceremony/roster/schema.ts';
 import { peersOf } from '../../support/ceremony.ts';
 import {
@@ -15,16 +17,20 @@ import { eventsOf, faultsOf, notesOf } from '../../support/completion.ts';
 import { startCuttingProxy } from '../../support/cutting-proxy.ts';
 import { codeOf } from '../../support/errors.ts';
 import { at } from '../../support/http.ts';
+import { itOn } from '../../support/only-on.ts';
 import { attemptOf, ceremonyToken, quorumCeremony } from '../../support/quorum.ts';
 import { HOLDERS, type QuorumCeremony, type QuorumOptions } from '../../support/quorum-ceremony.ts';
 import { exists, expectDone, planOf } from '../../support/root-token.ts';
-import { prepareRotation, rosterOf, underWay } from '../../support/rotation.ts';
-import { leadAgain, leader, stepDown } from '../../support/rotation-faults.ts';
+import { prepareRotation, restarting, rosterOf, underWay } from '../../support/rotation.ts';
+import { leadAgain, leader, stepDown, withProxy } from '../../support/rotation-faults.ts';
 import { SEALED, standings } from '../../support/sealed.ts';
+import { FLAVOUR, PATHS } from '../../support/server.ts';
 import { waitUntil } from '../../support/wait.ts';
+import { dataOf } from '../../../src/vault/responses.ts';
+import { QuorateError } from '../../../src/core/errors.ts';
 
 /*
- * On HashiCorp Vault: vault-three-peers.real.test.ts. What ceremonies make of everything else that servers answer:
+ * Only on Vault: vault-three-peers.real.test.ts. What ceremonies make of everything else that servers answer:
  * drill.test.ts, root-token.test.ts, seal.test.ts.
  */
 
@@ -51,7 +57,7 @@ const prepare = (options: Partial<QuorumOptions> = {}): Promise<QuorumCeremony> 
     ...options,
   });
 
-describe('a drill on three peers of OpenBao', () => {
+describe('a drill on three peers', () => {
   async function answersForItself(index: number): Promise<void> {
     await waitUntil('the standby answers for itself', async () => {
       const { body } = await callPeer(live.cluster, index, 'GET', 'sys/health');
@@ -86,7 +92,7 @@ describe('a drill on three peers of OpenBao', () => {
     expect(await underWay(live)).toEqual([]);
   });
 
-  it('stops when something is under way on any peer, and cancels it only when told to (L4)', async () => {
+  itOn('openbao')('stops when something is under way on any peer, and cancels it only when told to (L4)', async () => {
     const leading = await leader(live);
     const [one, other] = [(leading + 1) % 3, (leading + 2) % 3];
     const names = live.cluster.peers.map(({ name }) => name);
@@ -94,14 +100,14 @@ describe('a drill on three peers of OpenBao', () => {
       callPeer(live.cluster, index, 'PUT', path, { token: live.rootToken, body });
     const rotation = { secret_shares: 1, secret_threshold: 1, require_verification: true };
     await Promise.all([one, other].map((index) => answersForItself(index)));
-    expect(await put(one, 'sys/rotate/root/init', rotation)).toMatchObject({ status: 200 });
+    expect(await put(one, `${PATHS.rotateRoot}/init`, rotation)).toMatchObject({ status: 200 });
     // The other one is in its verification: whoever has that share could make it take effect.
-    const { body } = await put(other, 'sys/rotate/root/init', rotation);
+    const { body } = await put(other, `${PATHS.rotateRoot}/init`, rotation);
     for (const key of live.shares.slice(0, live.threshold)) {
-      const given = { key, nonce: at(body, 'data', 'nonce') };
-      expect(await put(other, 'sys/rotate/root/update', given)).toMatchObject({ status: 200 });
+      const given = { key, nonce: at(dataOf(body), 'nonce') };
+      expect(await put(other, `${PATHS.rotateRoot}/update`, given)).toMatchObject({ status: 200 });
     }
-    await put(leading, 'sys/generate-root-token/attempt', {});
+    await put(leading, `${PATHS.generateRoot}/attempt`, {});
     const nothing = { live, script: DRILL, roster };
 
     // As where nobody can be asked.
@@ -142,43 +148,88 @@ describe('a drill on three peers of OpenBao', () => {
   });
 });
 
-describe('a root token on three peers of OpenBao', () => {
-  it('does the plan and leaves no root token, tells what a peer that stopped leading may hold, and cancels that when it leads again', async () => {
+describe('a root token on three peers', () => {
+  itOn('vault')('starts again when the active node steps down, which then forgets the attempt', async () => {
     const first = await leader(live);
-    const name = live.cluster.peers[first]?.name ?? '';
     const [one = '', two = ''] = quorum;
     const steppingDown = (): Promise<string> => stepDown(live).then(() => two);
-    const script = planOf();
-    const ceremony = await prepare({ script, givers: [one, steppingDown, one, two] });
+    const ceremony = await prepare({ givers: [one, steppingDown, one, two] });
     await ceremony.start();
     await expectDone(live, ceremony);
-    expect(await exists(live, script)).toBe(true);
-    const events = await eventsOf(ceremony.folder ?? '');
-    const accepted = events.filter((event) => event.event === 'share.accepted');
-    expect(accepted.slice(-2).map(({ who }) => who)).toEqual(HOLDERS.slice(0, 2));
-    expect(events.filter(({ event }) => event === 'token.revoked')).toHaveLength(1);
-    expect(ceremony.said.join('\n')).toContain('+ policy: path "app/*"');
-    const notes = await notesOf(ceremony.folder);
-    const told = notes.find((text) => text.startsWith(`${name} stopped leading with a void attempt`));
-    expect(told).toBeDefined();
-
     await leadAgain(live, first);
-    const nonce = String(at(await attemptOf(live), 'nonce'));
-    expect(told).toContain(nonce);
-    const unasked = await prepare();
-    expect(await codeOf(unasked.start())).toBe('preflight-failed');
-    const asked: string[] = [];
-    const next = await prepare({
-      people: { acceptException: (question) => Promise.resolve(asked.push(question) > 0) },
-    });
-    await next.start();
-    await expectDone(live, next);
-    expect(asked).toHaveLength(1);
-    expect(asked[0]).toContain(`${name} holds the generation of a root token (nonce ${nonce}, progress 1)`);
+    expect(at(await attemptOf(live), 'started')).toBe(false);
+  });
+
+  itOn('openbao')(
+    'does the plan and leaves no root token, tells what a peer that stopped leading may hold, and cancels that when it leads again',
+    async () => {
+      const first = await leader(live);
+      const name = live.cluster.peers[first]?.name ?? '';
+      const [one = '', two = ''] = quorum;
+      const steppingDown = (): Promise<string> => stepDown(live).then(() => two);
+      const script = planOf();
+      const ceremony = await prepare({ script, givers: [one, steppingDown, one, two] });
+      await ceremony.start();
+      await expectDone(live, ceremony);
+      expect(await exists(live, script)).toBe(true);
+      const events = await eventsOf(ceremony.folder ?? '');
+      const accepted = events.filter((event) => event.event === 'share.accepted');
+      expect(accepted.slice(-2).map(({ who }) => who)).toEqual(HOLDERS.slice(0, 2));
+      expect(events.filter(({ event }) => event === 'token.revoked')).toHaveLength(1);
+      expect(ceremony.said.join('\n')).toContain('+ policy: path "app/*"');
+      const notes = await notesOf(ceremony.folder);
+      const told = notes.find((text) => text.startsWith(`${name} stopped leading with a void attempt`));
+      expect(told).toBeDefined();
+
+      await leadAgain(live, first);
+      const nonce = String(at(await attemptOf(live), 'nonce'));
+      expect(told).toContain(nonce);
+      const unasked = await prepare();
+      expect(await codeOf(unasked.start())).toBe('preflight-failed');
+      const asked: string[] = [];
+      const next = await prepare({
+        people: { acceptException: (question) => Promise.resolve(asked.push(question) > 0) },
+      });
+      await next.start();
+      await expectDone(live, next);
+      expect(asked).toHaveLength(1);
+      expect(asked[0]).toContain(`${name} holds the generation of a root token (nonce ${nonce}, progress 1)`);
+    },
+  );
+});
+
+describe('the ceremony lock on three peers', () => {
+  const LOCK = 'quorate/data/ceremony-lock';
+  const holder = async (): Promise<unknown> =>
+    at((await callPeer(live.cluster, await leader(live), 'GET', LOCK, { token })).body, 'data', 'data', 'ceremony');
+
+  it.each([
+    ['taken', 0],
+    ['released', 1],
+  ])('is free in the end where the active node steps down while it is %s', async (_, skip) => {
+    await waitForVoters(live);
+    const { proxy, peers } = await withProxy(live);
+    // The write is applied. Its reply and the read after it meet a peer that knows no active node.
+    const noLeader = { errors: ['local node not active but active cluster node not found'] };
+    const after = async (): Promise<void> => {
+      await stepDown(live);
+      void proxy.cut({ path: LOCK, times: 100, fault: { kind: 'instead', status: 500, body: noLeader } });
+    };
+    const struck = proxy.cut({ method: 'POST', path: LOCK, skip, fault: { kind: 'before-reply', after } });
+    const { folder } = await (await prepare({ peers, script: { ceremony: 'rotate-keyring' } })).start();
+    await struck;
+    const states = (await eventsOf(folder)).flatMap((one) => (one.event === 'lock' ? [one.state] : []));
+    expect([states, await holder()]).toEqual([['taken', 'released'], '']);
+    await proxy.close();
   });
 });
 
-describe('a seal of three peers of OpenBao', () => {
+describe('a seal of three peers', () => {
+  const restart: People['act'] = async ({ say }) => {
+    await restarting(live)(say);
+    return {};
+  };
+
   // One that has stopped leading since it started now and then never answers a seal (OpenBao 2.7.2).
   beforeAll(async () => {
     await reseal(live);
@@ -187,8 +238,14 @@ describe('a seal of three peers of OpenBao', () => {
 
   it('seals every peer once enough custodians have shown their shares, and sends none', async () => {
     const proxy = await startCuttingProxy(live.cluster);
-    const ceremony = await prepare({ script: SEAL, peers: peersOf(live.cluster, proxy) });
+    const ceremony = await prepare({ script: SEAL, peers: peersOf(live.cluster, proxy), people: { act: restart } });
     const { folder, signers } = await ceremony.start();
+    // The last standby of Vault is restarted by hand, which is said before anything is sealed.
+    const byHand = (await eventsOf(folder)).flatMap((one) => {
+      const text = one.event === 'note' ? one.text : one.event === 'people' ? one.say : '';
+      return text.includes('by hand') ? [one.event] : [];
+    });
+    expect(byHand).toEqual(FLAVOUR === 'vault' ? ['note', 'people'] : []);
     expect(signers).toHaveLength(2);
     expect(await standings(live)).toEqual([SEALED, SEALED, SEALED]);
     expect(await faultsOf(folder)).toEqual([]);
@@ -204,10 +261,21 @@ describe('a seal of three peers of OpenBao', () => {
     await (await prepare({ script: { ceremony: 'rotate-keyring' } })).start();
   });
 
+  itOn('vault')('names the standby that stays unsealed where nobody is at a terminal', async () => {
+    await waitForVoters(live);
+    const act = (): Promise<never> => Promise.reject(new QuorateError('terminal-needed', 'in a test'));
+    const ceremony = await prepare({ script: SEAL, people: { act } });
+    await expect(ceremony.start()).rejects.toMatchObject({
+      code: 'not-ready',
+      message: expect.stringMatching(/^not sealed: peer-\d \(500/) as string,
+    });
+    await unsealAll(live);
+  });
+
   it('waits for the next leader where the last one has just died, which does not stop it', async () => {
     await waitForVoters(live);
     const dead = await waitUntil('a leader', () => leaderIndex(live.cluster));
-    const ceremony = await prepare({ script: SEAL });
+    const ceremony = await prepare({ script: SEAL, people: { act: restart } });
     await live.cluster.kill(dead);
     const { folder } = await ceremony.start();
     // Nobody can tell what a dead peer is, and the record does not say that it is sealed.

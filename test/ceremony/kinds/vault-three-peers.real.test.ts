@@ -1,5 +1,5 @@
-// Servers: vault
-import { beforeAll, expect, it } from 'vitest';
+// Servers: vault, vault-1.21 (the tests beside this file cover OpenBao)
+import { beforeAll, describe, expect, it } from 'vitest';
 import type { Roster } from '../../../src/ceremony/roster/schema.ts';
 import type { MadeUpCustodian } from '../../../src/rehearsal/custodians.ts';
 import { peersOf } from '../../support/ceremony.ts';
@@ -8,7 +8,6 @@ import { eventsOf, faultsOf } from '../../support/completion.ts';
 import { madeUpCustodians } from '../../support/custodians.ts';
 import { codeOf } from '../../support/errors.ts';
 import { at } from '../../support/http.ts';
-import { describeOn } from '../../support/only-on.ts';
 import { ceremonyToken, quorumCeremony } from '../../support/quorum.ts';
 import { exists, expectDone, planOf } from '../../support/root-token.ts';
 import { opensCold, prepareRotation, restarting, rosterOf, rotationScript, underWay } from '../../support/rotation.ts';
@@ -16,11 +15,9 @@ import { leader, stepDown, withProxy } from '../../support/rotation-faults.ts';
 import { SEALED, standings } from '../../support/sealed.ts';
 
 const REKEY = 'sys/rekey/init';
-/** HashiCorp Vault takes audit devices by API only, and this one has none. */
-const accepted = new Map([['audit', 'a test']]);
 
-describeOn('vault')('three peers of HashiCorp Vault', () => {
-  const shared = sharedCluster({ flavour: 'vault', voters: true });
+describe('three peers of HashiCorp Vault', () => {
+  const shared = sharedCluster({ voters: true });
   let crew: readonly MadeUpCustodian[];
   let live: LiveCluster;
   let roster: Roster;
@@ -36,7 +33,6 @@ describeOn('vault')('three peers of HashiCorp Vault', () => {
       live,
       roster,
       script: { ceremony: 'drill' },
-      setting: { accepted },
       onShare: async (_request, number) => {
         if (number === 2 && !stepped) {
           stepped = true;
@@ -100,7 +96,6 @@ describeOn('vault')('three peers of HashiCorp Vault', () => {
       roster,
       crew,
       script,
-      setting: { accepted },
       onAct: restarting(live),
     });
     const { folder } = await ceremony.start();
@@ -112,15 +107,6 @@ describeOn('vault')('three peers of HashiCorp Vault', () => {
     live = fresh;
   });
 
-  it('are refused another seal, which they would not tell of', async () => {
-    const ceremony = await prepareRotation({
-      live,
-      roster,
-      script: { ceremony: 'migrate-seal', from: 'shamir', to: 'transit' },
-    });
-    expect(await codeOf(ceremony.start())).toBe('server-unsupported');
-  });
-
   // Vault has no call that would write the root key anew under the old shares.
   it('are said to be lost where neither set opens them, and nothing is cancelled or restarted', async () => {
     await waitForVoters(live);
@@ -130,7 +116,9 @@ describeOn('vault')('three peers of HashiCorp Vault', () => {
       const put = async (path: string, body: Record<string, unknown>): Promise<unknown> =>
         (await callPeer(live.cluster, leading, 'PUT', path, { body, token: live.rootToken })).body;
       // What a torn write leaves, made by hand: a root key that is neither's.
-      await callPeer(live.cluster, leading, 'DELETE', REKEY, { token: live.rootToken });
+      const asked = { token: live.rootToken };
+      const running = at((await callPeer(live.cluster, leading, 'GET', REKEY, asked)).body, 'nonce');
+      await callPeer(live.cluster, leading, 'DELETE', REKEY, { ...asked, body: { nonce: running } });
       const nonce = at(await put(REKEY, { secret_shares: 3, secret_threshold: 2 }), 'nonce');
       for (const key of live.shares.slice(0, 2)) await put('sys/rekey/update', { key, nonce });
     };
@@ -140,7 +128,6 @@ describeOn('vault')('three peers of HashiCorp Vault', () => {
       roster,
       crew,
       script: rotationScript(crew, 2),
-      setting: { accepted },
       onAct: restarting(live),
       peers,
     });
@@ -152,9 +139,8 @@ describeOn('vault')('three peers of HashiCorp Vault', () => {
   });
 });
 
-// It seals none but the one that leads, and the last of several cannot be elected any more.
-describeOn('vault')('one peer of HashiCorp Vault', () => {
-  const shared = sharedCluster({ flavour: 'vault', peers: 1 });
+describe('one peer of HashiCorp Vault', () => {
+  const shared = sharedCluster({ peers: 1 });
 
   it('is sealed once enough custodians have shown their shares', async () => {
     const live = shared();

@@ -1,3 +1,4 @@
+// Servers: openbao (namespaces with a seal of their own exist only there)
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { MadeUpCustodian } from '../../../src/rehearsal/custodians.ts';
 import type { Peer } from '../../../src/vault/peer.ts';

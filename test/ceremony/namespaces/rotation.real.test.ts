@@ -1,3 +1,4 @@
+// Servers: openbao (namespaces with a seal of their own exist only there)
 import { describe, expect, it } from 'vitest';
 import type { MadeUpCustodian } from '../../../src/rehearsal/custodians.ts';
 import { peersOf } from '../../support/ceremony.ts';

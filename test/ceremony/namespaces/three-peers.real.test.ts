@@ -1,3 +1,4 @@
+// Servers: openbao (namespaces with a seal of their own exist only there)
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';

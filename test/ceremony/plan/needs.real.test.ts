@@ -1,3 +1,4 @@
+// Servers: openbao, vault, vault-1.21
 import { beforeAll, describe, expect, it } from 'vitest';
 import { defined } from '../../../src/core/defined.ts';
 import { planFindings } from '../../../src/ceremony/plan/diff.ts';

@@ -1,3 +1,4 @@
+// Servers: openbao, vault, vault-1.21
 import { describe } from 'vitest';
 import { openPgp } from '../../../src/core/openpgp/keys.ts';
 import { Secret } from '../../../src/core/secret.ts';

@@ -1,3 +1,4 @@
+// Servers: openbao, vault, vault-1.21
 import { describe, expect, it } from 'vitest';
 import { rootTokens } from '../../../src/ceremony/root-generation/tokens.ts';
 import { countRootTokens } from '../../../src/ceremony/way-back.ts';

@@ -5,7 +5,7 @@ import { promisify } from 'node:util';
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import * as v from 'valibot';
 import { renderYaml } from '../../../src/core/documents/document.ts';
-import { baoBinary } from '../../support/server.ts';
+import { baoBinary, PATHS } from '../../support/server.ts';
 import { temporaryFolder } from '../../support/cluster.ts';
 import { at, call } from '../../support/http.ts';
 import { isRunning, processesNaming } from '../../support/processes.ts';
@@ -139,7 +139,7 @@ it('keeps a cluster whose custodians can unseal with stock tools, and ends it', 
 it("rehearses a team's own script with a seal of one HSM, and leaves nothing running", async () => {
   const names = ["Zoë O'Neill", 'Jean-Luc Picard'];
   const notHere = (digit: string) => ({ file: 'keys/not-here.asc', fingerprint: digit.repeat(40) });
-  const policy = ['sys/rotate/recovery/*', 'sys/generate-root-token/*']
+  const policy = [`${PATHS.rotateRecovery}/*`, `${PATHS.generateRoot}/*`]
     .map((path) => `path "${path}" { capabilities = ["create", "read", "update", "delete"] }\n`)
     .join('');
   await mkdir(join(folder, 'scripts'));

@@ -20,13 +20,15 @@ import { callPeer } from '../../../support/cluster.ts';
 import { lastRecord } from '../../../support/desk.ts';
 import { at } from '../../../support/http.ts';
 import { underWay } from '../../../support/rotation.ts';
+import { PATHS } from '../../../support/server.ts';
 import type { TestTerminal } from '../../../support/terminal.ts';
 import { ticketFor } from '../../../support/tickets.ts';
 import { waitUntil } from '../../../support/wait.ts';
+import { dataOf } from '../../../../src/vault/responses.ts';
 
 /** Recovery shares from afar, and an administrator's machine that dies while receipts are on their way. */
 
-const INIT = 'sys/rotate/recovery/init';
+const INIT = `${PATHS.rotateRecovery}/init`;
 let apart: Apart;
 
 beforeAll(async () => {
@@ -78,7 +80,7 @@ describe('a drill of recovery shares', () => {
     const { invitation } = await invitationTo(apart, 'drill');
     const body = { key: apart.people[0].share, nonce: invitation.task.nonce };
     // A share counts there, and its receipt never comes.
-    expect(at((await ask('PUT', 'sys/rotate/recovery/update', body)).body, 'data', 'progress')).toBe(1);
+    expect(at(dataOf((await ask('PUT', `${PATHS.rotateRecovery}/update`, body)).body), 'progress')).toBe(1);
     expect((await desk.exit).code, desk.screen()).toBe(2);
     expect(desk.screen()).toContain('deadline-passed');
     expect(await underWay(apart.live, INIT)).toEqual([]);
@@ -155,7 +157,7 @@ describe('a rotation of the recovery key', () => {
     const settle = await invitationTo(apart, 'settle', seen);
     expect(settle.invitation.task.nonce).toBe(verify.invitation.task.nonce);
     await joinWith(alice, settle, ...own(alice));
-    expect(at((await ask('GET', 'sys/rotate/recovery/verify')).body, 'data', 'progress')).toBe(1);
+    expect(at(dataOf((await ask('GET', `${PATHS.rotateRecovery}/verify`)).body), 'progress')).toBe(1);
     await give(verify, [bo]);
 
     await give(await invitationTo(apart, 'live', seen), [alice, bo]);

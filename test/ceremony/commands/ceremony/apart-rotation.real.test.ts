@@ -21,6 +21,7 @@ import { callPeer, leaderIndex, sharedCluster } from '../../../support/cluster.t
 import { lastRecord } from '../../../support/desk.ts';
 import { errorCode, quorate } from '../../../support/quorate.ts';
 import { rootAccessors } from '../../../support/quorum.ts';
+import { FLAVOUR, PATHS } from '../../../support/server.ts';
 import { expectAnswers, ticketFor } from '../../../support/tickets.ts';
 
 /** Operations that want a login: custodians apart have tickets, and their machines are killed at the worst moments. */
@@ -65,7 +66,7 @@ describe('a root token', () => {
     const outside = await tryToJoin(cleo, first, '--ticket', elsewhere);
     expect(outside.status, outside.stderr).toBe(4);
     // A share that never arrived is given by the same again, and only then is there a receipt.
-    const lostShare = await loseShare(apart, alice, first, /generate-root-token\/update$/, '--ticket', hers);
+    const lostShare = await loseShare(apart, alice, first, /generate-root(?:-token)?\/update$/, '--ticket', hers);
     expect([lostShare.status, errorCode(lostShare)]).toEqual([2, 'outcome-unknown']);
     await handIn(apart, await joinWith(alice, first, '--ticket', hers));
     await desk.waitFor(/receipt of Alice: peer-\d: counted, 1 count/);
@@ -74,7 +75,7 @@ describe('a root token', () => {
     await expectConfined(hers, first);
 
     // The machine of the last giver dies with the encoded token on the wire.
-    await killBetween(apart, bo, first, /generate-root-token\/update$/, '--ticket', his);
+    await killBetween(apart, bo, first, /generate-root(?:-token)?\/update$/, '--ticket', his);
     await desk.waitFor(/one\s+receipt is missing/);
     const lost = await joinWith(bo, first, '--ticket', his);
     await handIn(apart, lost);
@@ -86,7 +87,7 @@ describe('a root token', () => {
     await desk.waitFor("Bo's receipt is for another nonce");
     // Cleo's share never arrives, and she asks again when it is over: the token is in a receipt that is still to come.
     const cleos = ['--ticket', await ticketFor(apart, cleo)];
-    await loseShare(apart, cleo, second, /generate-root-token\/update$/, ...cleos);
+    await loseShare(apart, cleo, second, /generate-root(?:-token)?\/update$/, ...cleos);
     await handIn(apart, await joinWith(alice, second, '--ticket', hers));
     const last = await joinWith(bo, second, '--ticket', his);
     await handIn(apart, await joinWith(cleo, second, ...cleos));
@@ -111,15 +112,17 @@ describe('a root token', () => {
 
 /** A ticket gives to its own operation, by its nonce, and does nothing else. */
 function expectConfined(ticket: string, to: Invited): Promise<void> {
-  const update = 'sys/generate-root-token/update';
+  const update = `${PATHS.generateRoot}/update`;
   const share = shared().shares[2];
+  // Vault 2 shows policies no parameters: there the operation itself refuses another nonce.
+  const otherNonce = FLAVOUR === 'openbao' ? 403 : 400;
   return expectAnswers(shared(), ticket, to, [
-    ['GET', 'sys/generate-root-token/attempt', 200],
-    ['PUT', update, 403, { key: share, nonce: '00000000-0000-0000-0000-000000000000' }],
-    ['PUT', update, 403, { key: share }],
-    ['DELETE', 'sys/generate-root-token/attempt', 403],
+    ['GET', `${PATHS.generateRoot}/attempt`, 200],
+    ['PUT', update, otherNonce, { key: share, nonce: '00000000-0000-0000-0000-000000000000' }],
+    ['PUT', update, otherNonce, { key: share }],
+    ['DELETE', `${PATHS.generateRoot}/attempt`, 403],
     ['GET', 'auth/token/lookup-self', 403],
-    ['PUT', 'sys/rotate/root/update', 403, { key: share, nonce: to.invitation.task.nonce }],
+    ['PUT', `${PATHS.rotateRoot}/update`, 403, { key: share, nonce: to.invitation.task.nonce }],
     ['GET', 'sys/policies/acl/ceremony', 403],
   ]);
 }

@@ -1,6 +1,6 @@
-// Servers: vault
+// Servers: vault, vault-1.21 (the tests beside this file cover OpenBao)
 import { join } from 'node:path';
-import { beforeAll, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it } from 'vitest';
 import {
   administrate,
   type Apart,
@@ -11,28 +11,25 @@ import {
   invitationTo,
   joinWith,
   layApart,
-  reroute,
   tryToJoin,
   writeScript,
 } from '../../../support/apart.ts';
 import { killBetween, restartAsAsked, rotationTo } from '../../../support/apart-rotation.ts';
 import { initialisedCluster, type LiveCluster } from '../../../support/cluster.ts';
-import { startCuttingProxy } from '../../../support/cutting-proxy.ts';
 import { lastRecord } from '../../../support/desk.ts';
-import { describeOn } from '../../../support/only-on.ts';
-import { vaultTwo } from '../../../support/other-versions.ts';
-import { quorate } from '../../../support/quorate.ts';
+import { itOn } from '../../../support/only-on.ts';
 import { rootAccessors } from '../../../support/quorum.ts';
+import { UNAUTHENTICATED_ACCESS } from '../../../support/server.ts';
 import { ticketFor } from '../../../support/tickets.ts';
 
-describeOn('vault')('custodians apart, on HashiCorp Vault', () => {
+describe('custodians apart, on a Vault that takes shares without a token', () => {
   let live: LiveCluster;
   let there: Apart;
 
   const uses = new Set<string>();
 
   beforeAll(async () => {
-    live = await initialisedCluster({ flavour: 'vault', peers: 1 });
+    live = await initialisedCluster({ peers: 1, extra: UNAUTHENTICATED_ACCESS });
     there = await layApart(live);
   });
 
@@ -51,36 +48,11 @@ describeOn('vault')('custodians apart, on HashiCorp Vault', () => {
     expect(await rootAccessors(live)).toHaveLength(1);
   });
 
-  it('a root token on Vault 2 takes a ticket, and custodians are told so without one', async () => {
-    const [alice, bo] = there.people;
-    const { address } = await startCuttingProxy(live.cluster, 0, vaultTwo());
-    const homes = [there.desk, ...there.people.map(({ home }) => home)];
-    const goBy = (...addresses: readonly string[]): Promise<unknown> =>
-      Promise.all(homes.map((home) => reroute(there, { ...alice, home }, addresses)));
-    await goBy(address);
-    const status = await quorate(['status'], { cwd: there.desk });
-    expect(status.status, status.stderr).toBe(0);
-    await writeScript(there, 'two.yaml', {
-      ceremony: 'root-token',
-      plan: [{ action: 'read', path: 'sys/policies/acl/default' }],
-    });
-    const desk = administrate(there, 'root-token', 'two.yaml');
-    const use = await invitationTo(there, 'use', uses);
-    const without = await tryToJoin(alice, use);
-    expect([without.status, without.stderr]).toEqual([4, expect.stringContaining('--ticket')]);
-    for (const person of [alice, bo]) {
-      await handIn(there, await joinWith(person, use, '--ticket', await ticketFor(there, person)));
-    }
-    expect((await desk.exit).code, desk.screen()).toBe(0);
-    expect(await rootAccessors(live)).toHaveLength(1);
-    await goBy();
-  });
-
   it('a rekey goes through all its phases without a login, over lost answers', async () => {
     const [alice, bo, cleo] = there.people;
     const seen = new Set<string>();
     await writeScript(there, 'rotate.yaml', rotationTo(there.crew));
-    const desk = administrate(there, 'ceremony', 'run', 'rotate.yaml', '--accept', 'audit', '--reason', 'a test');
+    const desk = administrate(there, 'ceremony', 'run', 'rotate.yaml');
     const give = async (person: Custodian, to: Invited, ...args: readonly string[]): Promise<void> =>
       handIn(there, await joinWith(person, to, ...args));
     const collect = await invitationTo(there, 'collect', seen);
@@ -111,4 +83,23 @@ describeOn('vault')('custodians apart, on HashiCorp Vault', () => {
     });
     expect(record.find((one) => one.event === 'check' && one.code === 'old-shares')).toMatchObject({ ok: true });
   });
+});
+
+itOn('vault-2')('custodians without a ticket are told that Vault 2 needs one', async () => {
+  const live = await initialisedCluster({ peers: 1 });
+  const there = await layApart(live);
+  const [alice, bo] = there.people;
+  await writeScript(there, 'two.yaml', {
+    ceremony: 'root-token',
+    plan: [{ action: 'read', path: 'sys/policies/acl/default' }],
+  });
+  const desk = administrate(there, 'root-token', 'two.yaml');
+  const use = await invitationTo(there, 'use');
+  const without = await tryToJoin(alice, use);
+  expect([without.status, without.stderr]).toEqual([4, expect.stringContaining('--ticket')]);
+  for (const person of [alice, bo]) {
+    await handIn(there, await joinWith(person, use, '--ticket', await ticketFor(there, person)));
+  }
+  expect((await desk.exit).code, desk.screen()).toBe(0);
+  expect(await rootAccessors(live)).toHaveLength(1);
 });

@@ -14,13 +14,14 @@ import {
   receiptOf,
   tryToJoin,
 } from '../../../support/apart.ts';
-import { killBetween, loseShare } from '../../../support/apart-rotation.ts';
+import { killBetween, loseShare, restartAsAsked } from '../../../support/apart-rotation.ts';
 import { initScriptText } from '../../../support/ceremony.ts';
 import { freshCluster, sharedCluster, temporaryFolder, unsealAll } from '../../../support/cluster.ts';
 import { madeUpCustodians } from '../../../support/custodians.ts';
 import { lastRecord, layDesk } from '../../../support/desk.ts';
 import { errorCode, quorate } from '../../../support/quorate.ts';
 import { OPEN, SEALED, sealAgain, standings } from '../../../support/sealed.ts';
+import { FLAVOUR } from '../../../support/server.ts';
 import { asks } from '../../../support/typing.ts';
 
 /** Custodians in processes and terminals of their own, and an administrator who never sees a share. */
@@ -97,6 +98,7 @@ describe('a seal', () => {
     const others = await tryToJoin(bo, { ...quorum, words: quorum.words.replace(/^\S+/, 'aardvark') });
     expect([others.status, errorCode(others)]).toEqual([5, 'invitation-invalid']);
     for (const person of [alice, bo]) await handIn(apart, await joinWith(person, quorum));
+    if (FLAVOUR === 'vault') await restartAsAsked(desk, shared());
     expect((await desk.exit).code, desk.screen()).toBe(0);
     expect(await standings(shared())).toEqual([SEALED, SEALED, SEALED]);
     expectNothingOf(desk, ...shared().shares);

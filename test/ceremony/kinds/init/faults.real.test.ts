@@ -13,6 +13,7 @@ import { madeUpCustodians } from '../../../support/custodians.ts';
 import { codeOf } from '../../../support/errors.ts';
 import { gnupgHome } from '../../../support/gnupg.ts';
 import { at } from '../../../support/http.ts';
+import { itOn } from '../../../support/only-on.ts';
 import type { InitOrder } from '../../../support/programs/run-init.ts';
 import { QuorumServers } from '../../../support/quorum-server.ts';
 
@@ -92,19 +93,22 @@ it('a bad OpenPGP key is found before anything is sent', async () => {
   }
 });
 
-it('a broken audit device costs the keys of an init that the server refuses, and quorate says so', async () => {
-  // A file where the device wants a folder: root cannot write there either.
-  const extra = 'audit "file" "main" {\n  options {\n    file_path = "server.hcl/audit.log"\n  }\n}';
-  const cluster = await freshCluster({ peers: 1, audit: false, extra });
-  const ceremony = await prepare(peersOf(cluster));
-  await expect(ceremony.start()).rejects.toMatchObject({
-    code: 'init-reply-lost',
-    message: expect.stringContaining('audit') as string,
-    hint: expect.stringContaining('wipe') as string,
-  });
-  expect(at((await callPeer(cluster, 0, 'GET', 'sys/init')).body, 'initialized')).toBe(true);
-  expect(await codeOf(ceremony.resume())).toBe('init-reply-lost');
-});
+itOn('openbao')(
+  'a broken audit device costs the keys of an init that the server refuses, and quorate says so',
+  async () => {
+    // A file where the device wants a folder: root cannot write there either.
+    const extra = 'audit "file" "main" {\n  options {\n    file_path = "server.hcl/audit.log"\n  }\n}';
+    const cluster = await freshCluster({ peers: 1, audit: false, extra });
+    const ceremony = await prepare(peersOf(cluster));
+    await expect(ceremony.start()).rejects.toMatchObject({
+      code: 'init-reply-lost',
+      message: expect.stringContaining('audit') as string,
+      hint: expect.stringContaining('wipe') as string,
+    });
+    expect(at((await callPeer(cluster, 0, 'GET', 'sys/init')).body, 'initialized')).toBe(true);
+    expect(await codeOf(ceremony.resume())).toBe('init-reply-lost');
+  },
+);
 
 /** What the server said last: it alone knows why it broke an init off. */
 const logOf = ({ peers }: ThrowawayCluster): string =>
