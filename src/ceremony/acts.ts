@@ -1,5 +1,6 @@
 import { QuorateError } from '../core/errors.ts';
 import type { Run } from './kind.ts';
+import type { ManualStep } from './people.ts';
 import type { RecordLine } from './record/events.ts';
 import type { CommonScript } from './script.ts';
 
@@ -15,9 +16,9 @@ export function unrecorded(acts: readonly Act[], lines: readonly RecordLine[]): 
 export async function haveDone(
   run: Run,
   say: string,
-  fields: readonly string[] = [],
+  { fields = [], task }: Partial<Omit<ManualStep, 'say'>> = {},
 ): Promise<Readonly<Record<string, string>>> {
-  const written = await run.people.act({ say, fields });
+  const written = await run.people.act({ say, fields, task });
   await run.record({ event: 'people', say, fields: { ...written } });
   return written;
 }
@@ -34,7 +35,7 @@ export async function note(run: Run, text: string): Promise<void> {
  */
 export async function actPeople(run: Run, script: CommonScript, acts: readonly Act[]): Promise<void> {
   for (const { say, record } of acts) {
-    const fields = await haveDone(run, say, record);
+    const fields = await haveDone(run, say, { fields: record });
     for (const field of record.filter(asksForObjections)) {
       const objection = (fields[field] ?? '').trim();
       if (!NO_OBJECTION.test(objection)) await decide(run, script, objection);

@@ -2,6 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { isUnanswered, QuorateError } from '../core/errors.ts';
 import type { Run } from './kind.ts';
 import { haveDone } from './acts.ts';
+import type { ServerTask } from './people.ts';
 import type { Peer } from '../vault/peer.ts';
 
 const ASKS = 5;
@@ -12,6 +13,7 @@ const POLL = 500;
 
 interface ByHand {
   readonly say: string;
+  readonly task?: ServerTask;
   /** What is still not as it should be; undefined when all is. */
   readonly why: () => Promise<string | undefined>;
 }
@@ -20,11 +22,11 @@ interface ByHand {
  * Has people do something to a server, and sees for itself that it was done; asks again when it was not.
  * @throws QuorateError `not-ready` after five times.
  */
-export async function askUntil(run: Run, { say, why }: ByHand): Promise<void> {
+export async function askUntil(run: Run, { say, task, why }: ByHand): Promise<void> {
   let left: string | undefined;
   for (let asked = 0; asked < ASKS; asked += 1) {
     const before = left;
-    await haveDone(run, say);
+    await haveDone(run, say, { task });
     left = await wait(run, why, before);
     if (left === undefined) return;
     run.people.say(`  ${left}.`);
@@ -59,11 +61,19 @@ const AFTERWARDS = 8000;
  *   it says itself that it was restarted.
  * @throws QuorateError `not-ready` when it never went.
  */
-export async function restartByHand(run: Run, peer: Peer, say: string, isBack?: () => Promise<boolean>): Promise<void> {
+export async function restartByHand(
+  run: Run,
+  peer: Peer,
+  say: string,
+  {
+    isBack,
+    task = { action: 'restart', peer: peer.name },
+  }: { readonly isBack?: () => Promise<boolean>; readonly task?: ServerTask } = {},
+): Promise<void> {
   for (let asked = 0; asked < ASKS; asked += 1) {
     const watch = new Watch(peer, isBack !== undefined);
     try {
-      await haveDone(run, say);
+      await haveDone(run, say, { task });
       const deadline = Date.now() + AFTERWARDS;
       while (!watch.gone && Date.now() < deadline) {
         if ((await isBack?.()) === true) return;

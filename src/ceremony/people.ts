@@ -14,6 +14,8 @@ export interface ShareRequest {
   readonly peers: readonly { readonly name: string; readonly status: string }[];
   /** Where shares of several generations exist: which is wanted (`the new shares`), and who holds them. */
   readonly wanted?: string;
+  /** The shares that this ceremony has issued are wanted, in place of those from before. */
+  readonly isNew?: boolean;
   readonly holders?: readonly string[];
   /** Where the issued shares of holders lie, for those that are at hand, as in an init. */
   readonly issued?: ReadonlyMap<string, string>;
@@ -45,6 +47,20 @@ export interface IssuedShare {
   readonly taken: ReadonlyMap<string, string>;
 }
 
+/** An instruction to an operator, for a program that carries it out on a temporary cluster. */
+export type ServerTask =
+  | { readonly action: 'restart' | 'stop' | 'start-empty'; readonly peer: string }
+  /** A restart with the new seal's stanza, and with `both` the old seal's too. */
+  | { readonly action: 'change-seal'; readonly peer: string; readonly seals: 'both' | 'new' }
+  | { readonly action: 'set-data-aside' };
+
+/** A step that only people can do: text read aloud, and fields to write down. */
+export interface ManualStep {
+  readonly say: string;
+  readonly fields: readonly string[];
+  readonly task?: ServerTask | undefined;
+}
+
 /**
  * The people in the room, as a ceremony sees them: a terminal, a rehearsal's made-up custodians, or files given
  * to an unattended run. Every method may throw QuorateError `cancelled` or `terminal-needed`.
@@ -65,8 +81,7 @@ export interface People {
   /** A new password, asked twice. */
   newPassword(question: string): Promise<Secret>;
   password(question: string): Promise<Secret>;
-  /** A step that only people can do: text read aloud, and fields to write down. */
-  act(step: { readonly say: string; readonly fields: readonly string[] }): Promise<Readonly<Record<string, string>>>;
+  act(step: ManualStep): Promise<Readonly<Record<string, string>>>;
   /** Asks for a typed confirmation of something that deviates from the plan; true when it was given. */
   acceptException(question: string, typed: string): Promise<boolean>;
   /** Shares were given by somebody else before: go on with them, or start from zero. */

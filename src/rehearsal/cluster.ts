@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import { mkdir, readdir, rm } from 'node:fs/promises';
-import { join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { isQuorateError, QuorateError } from '../core/errors.ts';
 import type { Flavour } from '../vault/flavour.ts';
 import { writeKept } from './kept.ts';
@@ -210,14 +210,20 @@ export class ThrowawayCluster {
 
   /**
    * Lets the servers live when this process ends, until `stopKept`. `gnupgHomes` are removed then too.
+   * `beside` is a cluster in a subfolder, such as a key service, that lives and ends with this one.
    * Returns the file that says what runs.
    */
-  async keep(options: { readonly gnupgHomes?: readonly string[] } = {}): Promise<string> {
-    const peers = this.peers.flatMap(({ name, address, pid, folder }) =>
+  async keep(
+    options: { readonly gnupgHomes?: readonly string[]; readonly beside?: ThrowawayCluster } = {},
+  ): Promise<string> {
+    const { gnupgHomes = [], beside } = options;
+    const helpers = (beside?.peers ?? []).map((peer) => ({ ...peer, name: basename(dirname(peer.folder)) }));
+    const peers = [...this.peers, ...helpers].flatMap(({ name, address, pid, folder }) =>
       pid === undefined ? [] : [{ name, address, pid, config: join(folder, PEER_FILES.config) }],
     );
-    const file = await writeKept({ folder: this.folder, peers, gnupgHomes: [...(options.gnupgHomes ?? [])] });
+    const file = await writeKept({ folder: this.folder, peers, gnupgHomes: [...gnupgHomes] });
     await this.#releaseWatchdog();
+    if (beside !== undefined) await beside.#releaseWatchdog();
     return file;
   }
 

@@ -27,6 +27,12 @@ export interface MadeUpCustodian {
   readonly sshFingerprint: string;
 }
 
+export function personNamed(people: readonly MadeUpCustodian[], name: string): MadeUpCustodian {
+  const found = people.find((one) => one.name === name);
+  if (found === undefined) throw new QuorateError('bug', `the rehearsal has no person called ${name}`);
+  return found;
+}
+
 export interface MadeUpCustodians {
   readonly people: readonly MadeUpCustodian[];
   readonly gnupgHomes: readonly string[];

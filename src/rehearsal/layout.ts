@@ -2,7 +2,7 @@ import { mkdir, readdir, realpath } from 'node:fs/promises';
 import { join } from 'node:path';
 import { QuorateError } from '../core/errors.ts';
 import { fileError } from '../core/files/file-faults.ts';
-import { replaceFile, writeExclusive } from '../core/files/files.ts';
+import { readText, replaceFile, writeExclusive } from '../core/files/files.ts';
 import { makeFolder } from '../core/files/make-folder.ts';
 import type { Flavour } from '../vault/flavour.ts';
 import { makeCertificates, type PeerCertificate } from './certificates.ts';
@@ -80,6 +80,15 @@ export async function configure(
   const peers = places.map((place) => `      - { name: ${place.name}, address: '${addressOf(place)}' }\n`).join('');
   const text = `# A temporary cluster on this machine.\nclusters:\n  rehearsal:\n    ca: ${CA_FILE}\n    peers:\n${peers}`;
   await replaceFile(join(folder, CONFIG_FILE), text);
+}
+
+/** A `seal` stanza as rehearsals write it, which has no block in it. */
+export const SEAL_STANZA = /^seal "[^]*?^\}/gm;
+
+/** Puts these seal stanzas, and no others, into the configuration of the peer in `folder`. */
+export async function replaceSeal(folder: string, stanzas: string): Promise<void> {
+  const file = join(folder, PEER_FILES.config);
+  await replaceFile(file, `${(await readText(file)).replaceAll(SEAL_STANZA, '').trimEnd()}\n\n${stanzas}\n`);
 }
 
 export interface PeerPlace {

@@ -3,15 +3,21 @@ import { QuorateError } from '../core/errors.ts';
 import { Secret } from '../core/secret.ts';
 import type { Gpg } from '../core/programs/gpg.ts';
 import { asksForObjections } from '../ceremony/acts.ts';
-import type { IssuedShare, People, ShareProof } from '../ceremony/people.ts';
+import type { IssuedShare, People, ShareProof, ShareRequest } from '../ceremony/people.ts';
 import { fingerprintShare, parseShare } from '../ceremony/share.ts';
-import type { MadeUpCustodian } from './custodians.ts';
+import { type MadeUpCustodian, personNamed } from './custodians.ts';
+
+/** A custodian, and the file with their encrypted share. */
+export interface Holder {
+  readonly name: string;
+  readonly shareFile: string;
+}
 
 interface MadeUpPeopleOptions {
   /** Everybody with a key: custodians, and whoever the root token is encrypted to. */
   readonly everybody: readonly MadeUpCustodian[];
-  /** Who gives shares, in this order, and the files that hold theirs; nobody else does. */
-  readonly givers: () => readonly { readonly name: string; readonly shareFile: string }[];
+  /** The custodians who answer this request, in their order. */
+  readonly givers: (request: ShareRequest) => readonly Holder[];
   readonly gpg: Gpg;
   readonly say: (line: string) => void;
   readonly progress: People['progress'];
@@ -21,20 +27,15 @@ interface MadeUpPeopleOptions {
 /** The people of a rehearsal: each decrypts with their own GnuPG home, and agrees to what they are asked. */
 export function madeUpPeople(options: MadeUpPeopleOptions): People {
   const { gpg, signal } = options;
-  let next = 0;
 
-  const decrypt = async (name: string, message: Uint8Array): Promise<Secret> => {
-    const person = options.everybody.find((one) => one.name === name);
-    if (person === undefined) throw new QuorateError('bug', `the rehearsal has no person called ${name}`);
-    return gpg.decrypt(message, { home: person.gnupgHome, signal });
-  };
+  const decrypt = (name: string, message: Uint8Array): Promise<Secret> =>
+    gpg.decrypt(message, { home: personNamed(options.everybody, name).gnupgHome, signal });
 
   return {
     say: options.say,
     progress: options.progress,
-    async nextShare() {
-      const giver = options.givers()[next];
-      next += 1;
+    async nextShare(request) {
+      const giver = options.givers(request).find(({ name }) => !request.present.includes(name));
       if (giver === undefined) return null;
       return { text: await decrypt(giver.name, await readBounded(giver.shareFile)), who: giver.name };
     },

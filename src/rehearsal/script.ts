@@ -1,83 +1,109 @@
-import { renderYaml } from '../core/documents/document.ts';
-import { QuorateError } from '../core/errors.ts';
-import { loadScript } from '../ceremony/load.ts';
+import type { Write } from '../ceremony/first-writes.ts';
 import type { InitScript } from '../ceremony/kinds/init/script.ts';
-import type { MadeUpCustodian } from './custodians.ts';
+import { type MigrateSealScript, SHAMIR } from '../ceremony/kinds/migrate-seal/script.ts';
+import { custodiansOf } from '../ceremony/load.ts';
+import type { Plan } from '../ceremony/plan/schema.ts';
+import type { CommonScript } from '../ceremony/script.ts';
+import { renderYaml } from '../core/documents/document.ts';
+import type { Flavour } from '../vault/flavour.ts';
+import { ADMINISTRATOR, type Agenda, isAuditDevice } from './agenda.ts';
+import { type MadeUpCustodian, personNamed } from './custodians.ts';
+import { PEER_FILES } from './layout.ts';
+
+/*
+ * Scripts for the temporary cluster. They are the user's, except for all that names something outside of the rehearsal:
+ * keys, the cluster and its peers, files, audit devices and seals.
+ */
 
 /** The name of the temporary cluster in its own quorate.yaml. */
 export const REHEARSAL_CLUSTER = 'rehearsal';
 
-/** Who is in a script, before anybody was made up for them. */
-export interface Cast {
-  readonly script: InitScript;
-  readonly custodians: readonly string[];
-  readonly others: readonly string[];
-  /** Holds the key that the root token is encrypted to. */
-  readonly administrator: string;
-}
+type Fields = Readonly<Record<string, unknown>>;
 
-/**
- * Reads the init script to rehearse.
- * @throws QuorateError `document-invalid`; `usage` for a script of another kind.
- */
-export async function castOf(text: string, file: string): Promise<Cast> {
-  const { kind, script } = await loadScript(text, file);
-  if (kind.name !== 'init') {
-    throw new QuorateError('usage', `a rehearsal needs an init script, and ${file} is of kind ${kind.name}`, {
-      hint: 'Pass the init script: the rehearsal then restarts and unseals the cluster by itself.',
-    });
-  }
-  const init = script as InitScript;
-  const administrator = init.administrator?.name ?? 'Administrator';
-  return {
-    script: init,
-    custodians: init.custodians.map(({ name }) => name),
-    others: [administrator, ...init.witnesses.map(({ name }) => name)],
-    administrator,
-  };
-}
+const pgpOf = ({ pgpFile, fingerprint }: MadeUpCustodian): Fields => ({ file: pgpFile, fingerprint });
 
-/**
- * The same script for the temporary cluster: made-up keys in place of the real ones, and nothing else changed but the
- * cluster's name and where the login's secret id goes.
- */
-export function rehearsalScript(
-  { script, administrator }: Cast,
-  people: readonly MadeUpCustodian[],
-  secretIdFile: string,
-): string {
-  const keysOf = (name: string): MadeUpCustodian => {
-    const found = people.find((one) => one.name === name);
-    if (found === undefined) throw new QuorateError('bug', `the rehearsal has no person called ${name}`);
-    return found;
-  };
-  const withSsh = <P extends { readonly name: string }>(person: P): P & { ssh: { fingerprint: string } } => ({
+/** The text of `script` with made-up keys, and with `changes`; a field that is undefined there is left out. */
+function standIn(script: CommonScript, people: readonly MadeUpCustodian[], changes: Fields = {}): string {
+  const withSsh = (person: { readonly name: string }): Fields => ({
     ...person,
-    ssh: { fingerprint: keysOf(person.name).sshFingerprint },
+    ssh: { fingerprint: personNamed(people, person.name).sshFingerprint },
   });
-  const pgp = (name: string): { file: string; fingerprint: string } => ({
-    file: keysOf(name).pgpFile,
-    fingerprint: keysOf(name).fingerprint,
-  });
-  const login = script['ceremony-login'];
+  const custodians = custodiansOf(script).map((one) => ({
+    ...withSsh(one),
+    pgp: pgpOf(personNamed(people, one.name)),
+  }));
   const rehearsed = {
     ...script,
-    'cluster': REHEARSAL_CLUSTER,
-    'administrator': withSsh(script.administrator ?? { name: administrator }),
-    'custodians': script.custodians.map((one) => ({ ...withSsh(one), pgp: pgp(one.name) })),
-    'witnesses': script.witnesses.map(withSsh),
-    'root-token': { pgp: pgp(administrator) },
-    'ceremony-login': login?.method === 'approle' ? { ...login, 'secret-id-file': secretIdFile } : login,
+    cluster: REHEARSAL_CLUSTER,
+    administrator: withSsh(script.administrator ?? { name: ADMINISTRATOR }),
+    witnesses: script.witnesses.map(withSsh),
+    ...(custodians.length === 0 ? {} : { custodians }),
+    ...changes,
   };
   return renderYaml(rehearsed, { comment: 'Made for a rehearsal from the script that was given.' });
 }
 
-/** The unseal that follows the restart. */
-export function unsealScriptText(cast: Cast, title: string): string {
-  return renderYaml({
-    ceremony: 'unseal',
-    title,
-    cluster: REHEARSAL_CLUSTER,
-    administrator: { name: cast.administrator },
+/** An audit device must not write into the real log, or send to the real collector: each gets a file of the peer. */
+function withLocalAudit<W extends Pick<Write, 'path'>>(writes: readonly W[], firstFile: string): readonly W[] {
+  const devices = writes.filter((one) => isAuditDevice(one) && 'data' in one);
+  return writes.map((one) => {
+    const index = devices.indexOf(one);
+    if (index === -1) return one;
+    return {
+      ...one,
+      data: { type: 'file', options: { file_path: index === 0 ? firstFile : `${index}-${firstFile}` } },
+    };
   });
+}
+
+const AUDIT_DEVICE: Write = { path: 'sys/audit/file', data: {} };
+/** The next ceremony needs voters, which new peers become after 10 s by default. */
+const EARLY_VOTERS: Write = {
+  path: 'sys/storage/raft/autopilot/configuration',
+  data: { server_stabilization_time: '1s' },
+};
+
+export function initScriptText(
+  { init, isOwnInit, ceremony }: Agenda,
+  people: readonly MadeUpCustodian[],
+  { flavour, secretIdFile }: { readonly flavour: Flavour; readonly secretIdFile: string },
+): string {
+  const login = init['ceremony-login'];
+  const writes = [
+    ...(flavour === 'vault' && !isOwnInit ? [AUDIT_DEVICE] : []),
+    ...(ceremony === undefined ? [] : [EARLY_VOTERS]),
+    ...init['first-writes'],
+  ];
+  return standIn(init, people, {
+    'first-writes': withLocalAudit(writes, PEER_FILES.audit),
+    'root-token': { pgp: pgpOf(personNamed(people, init.administrator?.name ?? ADMINISTRATOR)) },
+    'insecure-plain-shares': false,
+    'ceremony-login': login?.method === 'approle' ? { ...login, 'secret-id-file': secretIdFile } : login,
+  });
+}
+
+/** The user's script of another kind than init. @param failedRotation the record that a recovery starts from. */
+export function ceremonyScriptText(
+  script: CommonScript,
+  people: readonly MadeUpCustodian[],
+  failedRotation?: string,
+): string {
+  const { snapshot, plan } = script as { readonly snapshot?: Fields; readonly plan?: Plan };
+  const common = { cold: undefined, snapshot: snapshot && { ...snapshot, folder: undefined } };
+  if (script.ceremony === 'recover') {
+    return standIn(script, people, { record: failedRotation, snapshot: undefined, roster: undefined, peer: undefined });
+  }
+  if (script.ceremony === 'migrate-seal') {
+    const { from, to } = script as MigrateSealScript;
+    const [standInFrom, standInTo] = [from, to].map((type) => (type === SHAMIR ? SHAMIR : 'transit'));
+    const stanzas = { 'stanza': undefined, 'old-stanza': undefined, 'try-seal': undefined };
+    return standIn(script, people, { ...common, ...stanzas, from: standInFrom, to: standInTo });
+  }
+  return standIn(script, people, { ...common, plan: plan && withLocalAudit(plan, `plan-${PEER_FILES.audit}`) });
+}
+
+/** A ceremony that the rehearsal adds by itself, with the people of the init. */
+export function addedScriptText(init: InitScript, people: readonly MadeUpCustodian[], fields: Fields): string {
+  const { ceremony, title, cluster, administrator } = init;
+  return standIn({ ceremony, title, cluster, administrator, witnesses: [], people: [], ...fields }, people);
 }

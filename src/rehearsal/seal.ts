@@ -10,7 +10,7 @@ import { waitUntilApplied } from '../ceremony/rotation/applied.ts';
 import type { Peer } from '../vault/peer.ts';
 import type { ThrowawayCluster } from './cluster.ts';
 import { REHEARSAL_CLUSTER } from './script.ts';
-import { PEER_FILES } from './layout.ts';
+import { PEER_FILES, SEAL_STANZA } from './layout.ts';
 
 const KEY_LABEL = 'seal';
 
@@ -131,7 +131,7 @@ interface Talk {
 }
 
 /**
- * Restarts the peers of a cluster whose HSM opens them. With several tokens, also what people should have practised before
+ * Restarts the peers of a cluster whose HSM or key service opens them. With several tokens, also what people should have practised before
  * it happens: one breaks, one is replaced permanently, and too few are left until one comes back.
  * @throws QuorateError `sealed` when a peer does not open within three minutes, or opens with too few tokens; `cancelled`.
  */
@@ -139,12 +139,12 @@ export async function openBySeal(
   talk: Talk,
   cluster: ThrowawayCluster,
   peers: readonly Peer[],
-  seal: MadeUpSeal,
+  seal: MadeUpSeal | undefined,
 ): Promise<void> {
   const { say, signal } = talk;
-  const [first, second, last] = seal.labels;
-  if (first === undefined || second === undefined || last === undefined) {
-    say('Restarting every peer: the HSM unseals them, without key shares');
+  const [first, second, last] = seal?.labels ?? [];
+  if (seal === undefined || first === undefined || second === undefined || last === undefined) {
+    say(`Restarting every peer: the ${seal === undefined ? 'key service' : 'HSM'} unseals them, without key shares`);
     await restartAll(cluster);
     await allOpen(peers, signal);
     return;
@@ -197,10 +197,7 @@ export async function restartAll(cluster: ThrowawayCluster): Promise<void> {
   await Promise.all(cluster.peers.map((_, index) => cluster.start(index)));
 }
 
-/** The `seal` stanza, which has no block in it. */
-function sealOf(configuration: string): string {
-  return /^seal "[^]*?^\}/m.exec(configuration)?.[0] ?? '';
-}
+const sealOf = (configuration: string): string => configuration.match(SEAL_STANZA)?.[0] ?? '';
 
 const logsOf = (cluster: ThrowawayCluster): Promise<string[]> =>
   Promise.all(cluster.peers.map(({ folder }) => readFile(join(folder, PEER_FILES.log), 'utf8')));
@@ -223,7 +220,7 @@ async function reencrypted(
 
 async function allOpen(peers: readonly Peer[], signal: AbortSignal): Promise<void> {
   for (const peer of peers) {
-    await until(`the HSM to unseal ${peer.name}`, signal, () =>
+    await until(`the seal to unseal ${peer.name}`, signal, () =>
       peer.sealStatus({ signal }).then(
         ({ sealed }) => !sealed,
         () => false,

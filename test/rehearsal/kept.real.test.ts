@@ -1,3 +1,4 @@
+// Servers: openbao (tests how servers are ended, which is the same for both)
 import { execFile, spawn } from 'node:child_process';
 import { cp, mkdir, readdir, readFile, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';

@@ -1,3 +1,4 @@
+// Servers: openbao (the free edition of Vault has no HSM seals)
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';

@@ -1,3 +1,4 @@
+// Servers: openbao (tests how servers are ended, which is the same for both)
 import { type ChildProcess, spawn } from 'node:child_process';
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';

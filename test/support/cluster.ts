@@ -4,14 +4,18 @@ import { join } from 'node:path';
 import { beforeAll } from 'vitest';
 import { type ClusterOptions, startCluster, type ThrowawayCluster } from '../../src/rehearsal/cluster.ts';
 import { PEER_FILES } from '../../src/rehearsal/layout.ts';
+import { INSTALLED, type ServerName } from '../servers.ts';
 import { askAfterFailure, atEnd } from './at-end.ts';
-import { FLAVOUR, SERVER, serverBinary } from './server.ts';
+import { binaryOf, SERVER } from './server.ts';
 import { at, call, type HttpOptions, type HttpReply } from './http.ts';
 import { endsOfLogs } from './server-logs.ts';
 import { keepSeed, nextSeed, settle, takeSeed } from './seeds.ts';
 import { waitUntil } from './wait.ts';
 
-type FreshOptions = Partial<Omit<ClusterOptions, 'folder' | 'binary'>>;
+type FreshOptions = Partial<Omit<ClusterOptions, 'folder' | 'flavour'>> & {
+  /** Default: the server under test. */
+  readonly server?: ServerName;
+};
 
 export interface InitOptions extends Omit<FreshOptions, 'seal' | 'prepare'> {
   /** Default 3 and 2. */
@@ -56,11 +60,11 @@ const FRUGAL = { GOGC: 'off', GOMEMLIMIT: '300MiB' };
 
 /** A cluster whose peers listen, uninitialised. Under a second. */
 export async function freshCluster(options: FreshOptions = {}): Promise<ThrowawayCluster> {
-  const flavour = options.flavour ?? FLAVOUR;
-  const binary = await serverBinary(flavour);
+  const { server = SERVER } = options;
+  const binary = options.binary ?? (await binaryOf(server));
   const environment = { ...FRUGAL, ...options.environment };
   const folder = join(await temporaryFolder(), 'cluster');
-  const cluster = await startCluster({ ...options, flavour, binary, folder, environment });
+  const cluster = await startCluster({ ...options, flavour: INSTALLED[server].flavour, binary, folder, environment });
   clusters.push(cluster);
   return cluster;
 }
@@ -83,8 +87,8 @@ export async function initialisedCluster(options: InitOptions = {}): Promise<Liv
 async function seededCluster(given: InitOptions): Promise<LiveCluster> {
   // `letJoin` has them join.
   const options = { ...given, joins: false };
-  const { flavour = FLAVOUR, shares = 3, threshold = 2, audit = true } = options;
-  const folder = nextSeed([SERVER, flavour, shares, threshold, audit ? 'audited' : 'silent'].join('-'));
+  const { server = SERVER, shares = 3, threshold = 2, audit = true } = options;
+  const folder = nextSeed([server, shares, threshold, audit ? 'audited' : 'silent'].join('-'));
   const seed = folder === undefined ? undefined : await takeSeed(folder);
   if (seed !== undefined) {
     const cluster = await freshCluster({ ...options, prepare: seed.sow });

@@ -7,6 +7,8 @@ import { shareCount } from '../roster/schema.ts';
 export interface ShareSet {
   /** For people: `the shares`, `the old shares`, `the new shares`. */
   readonly name: string;
+  /** This ceremony has issued them. */
+  readonly isNew?: boolean;
   /** Without one, shares are taken as they come (an accepted exception). */
   readonly roster?: Roster;
 }
@@ -21,9 +23,9 @@ export function isSingle({ roster }: ShareSet, required: number): boolean {
 }
 
 /** A run whose people are asked for the shares of this set. */
-export function asking(run: Run, { name, roster }: ShareSet): Run {
+export function asking(run: Run, { name, isNew, roster }: ShareSet): Run {
   const holders = roster?.shares.map(({ holder }) => holder);
   const nextShare: Run['people']['nextShare'] = (request) =>
-    run.people.nextShare({ ...request, wanted: name, ...defined({ holders }) });
+    run.people.nextShare({ ...request, wanted: name, ...defined({ isNew, holders }) });
   return runWith(run, { people: { nextShare } });
 }

@@ -124,7 +124,7 @@ async function sealedPeer(run: Run, peer: Peer): Promise<SealStatus> {
     const seal = await sealOf(peer, { signal: run.signal, timeout: LOOK_TIMEOUT });
     if (seal?.sealed === true) return seal;
     const say = `Restart the server of ${peer.name}, and no other, and leave it sealed.`;
-    await haveDone(run, say);
+    await haveDone(run, say, { task: { action: 'restart', peer: peer.name } });
     const deadline = Date.now() + SEALED_WITHIN;
     while (Date.now() < deadline) {
       const now = await sealOf(peer, { signal: run.signal, timeout: LOOK_TIMEOUT });

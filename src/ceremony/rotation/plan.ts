@@ -65,7 +65,7 @@ export function newRoster(run: Pick<Run, 'roster' | 'cluster' | 'events'>, plan:
 }
 
 export function newShares(run: Pick<Run, 'roster' | 'cluster' | 'events'>, plan: Plan): ShareSet {
-  return { name: 'the new shares', roster: newRoster(run, plan) };
+  return { name: 'the new shares', isNew: true, roster: newRoster(run, plan) };
 }
 
 import * as v from 'valibot';

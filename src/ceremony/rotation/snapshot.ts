@@ -73,7 +73,7 @@ export async function takeSnapshot(run: Run, plan: SnapshotPlan): Promise<void> 
     if (storageType !== '' && storageType !== 'raft') {
       await run.record({ event: 'note', text: `storage is ${storageType}: its own tools take the snapshot` });
       const say = `${BY_HAND} (${storageType}) now, with its own tools.`;
-      await haveDone(run, say, ['where it is']);
+      await haveDone(run, say, { fields: ['where it is'] });
       return;
     }
     const before = run.events.findLast((event) => event.event === 'snapshot');

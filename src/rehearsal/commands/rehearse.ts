@@ -1,4 +1,3 @@
-import { defined } from '../../core/defined.ts';
 import { mkdtemp, realpath } from 'node:fs/promises';
 import { existsSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -6,6 +5,7 @@ import { join, relative, resolve } from 'node:path';
 import { EXIT, QuorateError } from '../../core/errors.ts';
 import { readText } from '../../core/files/files.ts';
 import type { Context } from '../../cli/context.ts';
+import type { Flavour } from '../../vault/flavour.ts';
 import type { Rehearsal } from '../rehearse.ts';
 import type { MadeUpSeal } from '../seal.ts';
 import { ceremonyTools, quorateBuild } from '../../ceremony/commands/ceremony-setting.ts';
@@ -14,16 +14,21 @@ import { defineCommand } from '../../cli/command.ts';
 /** `quorate rehearse`: a script against a temporary cluster on this machine. */
 export const command = defineCommand({
   arguments: [
-    { name: 'SCRIPT', optional: true, description: 'an init script (default: the template that quorate comes with)' },
+    { name: 'SCRIPT', optional: true, description: 'a script of any kind (default: the init template of quorate)' },
   ],
   options: {
     keep: { description: 'keep the cluster running, to practise on it' },
     stop: { value: 'DIR', description: 'stop a cluster that was kept, and delete the files of its rehearsal' },
     interactive: { description: 'enter everything yourself, as the custodians would' },
+    server: {
+      value: 'SERVER',
+      choices: ['openbao', 'vault'],
+      description: 'the server to run (default: the one that is installed)',
+    },
     seal: {
       value: 'SEAL',
-      choices: ['shamir', 'pkcs11', '2-of-3'],
-      description: 'how to unseal: with key shares (default), one SoftHSM token, or any two of three',
+      choices: ['shamir', 'transit', 'pkcs11', '2-of-3'],
+      description: 'how to unseal: with key shares (default), a key service, one SoftHSM token, or any two of three',
     },
     directory: {
       value: 'DIR',
@@ -36,8 +41,8 @@ export const command = defineCommand({
       text: 'initialise, restart, unseal, sign and verify with made-up custodians, in about half a minute',
     },
     {
-      command: 'quorate rehearse ceremonies/init.yaml',
-      text: 'rehearse your own script, with made-up keys',
+      command: 'quorate rehearse rotate-root-key.yaml --server vault',
+      text: 'rehearse your own script on HashiCorp Vault, with made-up keys',
     },
     {
       command: 'quorate rehearse --interactive --keep',
@@ -59,13 +64,27 @@ export const command = defineCommand({
     if (values.interactive === true && !context.prompts.interactive) {
       throw new QuorateError('terminal-needed', '--interactive needs a terminal');
     }
-    const [{ rehearse }, { readTemplate }] = await Promise.all([
+    const [{ rehearse }, { loadAgenda, needsAutoUnseal }, { chooseServer }] = await Promise.all([
       import('../rehearse.ts'),
-      import('../../core/files/templates.ts'),
+      import('../agenda.ts'),
+      import('../server-choice.ts'),
     ]);
     const [file] = args;
-    const script = file === undefined ? await readTemplate('init') : { text: await readText(resolve(cwd, file)), file };
-    const binary = await programs.findServer('openbao');
+    const agenda = await loadAgenda(
+      file === undefined ? undefined : { text: await readText(resolve(cwd, file)), file },
+    );
+    if (values.seal !== undefined && agenda.ceremony?.ceremony === 'migrate-seal') {
+      throw new QuorateError('usage', 'a migrate-seal script names its seals itself', { hint: 'Leave --seal out.' });
+    }
+    const seal = values.seal ?? (needsAutoUnseal(agenda) ? 'transit' : 'shamir');
+    const isHsm = seal !== 'shamir' && seal !== 'transit';
+    if (isHsm && values.server === 'vault') {
+      throw new QuorateError('usage', `--seal ${seal} needs OpenBao: the free edition of Vault has no HSM seals`, {
+        hint: 'Use --seal transit to rehearse auto-unseal on Vault.',
+      });
+    }
+    const wanted = isHsm ? 'openbao' : (values.server as Flavour | undefined);
+    const server = await chooseServer(programs, context.env, agenda, wanted);
     const directory =
       values.directory === undefined
         ? await realpath(await mkdtemp(join(tmpdir(), 'quorate-rehearsal-')))
@@ -74,8 +93,8 @@ export const command = defineCommand({
     const started = Date.now();
     const rehearsal = await rehearse({
       directory,
-      script,
-      binary,
+      agenda,
+      server,
       programs,
       tools: await ceremonyTools(context),
       policy: await context.policy(),
@@ -95,10 +114,10 @@ export const command = defineCommand({
       progress: (title, work) => output.progress(title, work),
       signal,
       keep: values.keep === true,
-      ...(values.seal === undefined || values.seal === 'shamir' ? {} : { makeSeal: sealMaker(context, values.seal) }),
+      seal: seal === 'shamir' || seal === 'transit' ? seal : sealMaker(context, seal),
       ...(values.interactive === true ? { play: (homes) => createRoom(context, programs, { homes }) } : {}),
     });
-    output.result(toJson(rehearsal), () => lines(rehearsal, Date.now() - started));
+    output.result({ ...rehearsal }, () => lines(rehearsal, Date.now() - started));
     return rehearsal.verified ? EXIT.done : EXIT.unverified;
   },
 });
@@ -155,16 +174,14 @@ function sealMaker(context: Context, kind: string): (folder: string) => Promise<
   };
 }
 
-function toJson({ kept, unsealRecord, ...rehearsal }: Rehearsal): Record<string, unknown> {
-  return { ...rehearsal, ...defined({ unsealRecord }), kept };
-}
-
 function lines(rehearsal: Rehearsal, milliseconds: number): string[] {
-  const { directory, record, unsealRecord, report, verified, kept, shares, threshold } = rehearsal;
-  const opened =
+  const { directory, ceremony, record, initRecord, unsealRecord, report, verified, kept, shares, threshold } =
+    rehearsal;
+  const ofInit =
     unsealRecord === undefined
-      ? `three peers unsealed by their HSMs, recovery shares for ${shares} custodians`
+      ? `three peers unsealed by their seal, recovery shares for ${shares} custodians`
       : `${threshold} of ${shares} custodians unsealed three peers`;
+  const opened = initRecord === undefined ? ofInit : `your ${ceremony} script ran to its end`;
   return [
     '',
     `REHEARSAL completed in ${Math.round(milliseconds / 1000)} s: ${opened}`,
@@ -172,6 +189,7 @@ function lines(rehearsal: Rehearsal, milliseconds: number): string[] {
     `  record     ${record}`,
     `  report     ${report}   (open it in a browser)`,
     ...(unsealRecord === undefined ? [] : [`  unseal     ${unsealRecord}`]),
+    ...(initRecord === undefined ? [] : [`  init       ${initRecord}`]),
     `  roster     ${rehearsal.roster}`,
     `  verified   ${verified ? 'yes: chain, outputs and all signatures' : 'NO'}`,
     '',

@@ -5,12 +5,13 @@ import { promisify } from 'node:util';
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import * as v from 'valibot';
 import { renderYaml } from '../../../src/core/documents/document.ts';
-import { baoBinary, PATHS } from '../../support/server.ts';
+import { FLAVOUR, PATHS, serverBinary } from '../../support/server.ts';
 import { temporaryFolder } from '../../support/cluster.ts';
 import { at, call } from '../../support/http.ts';
+import { markedServer } from '../../support/marked-server.ts';
+import { itOn } from '../../support/only-on.ts';
 import { isRunning, processesNaming } from '../../support/processes.ts';
 import { errorCode, quorate, startQuorate } from '../../support/quorate.ts';
-import { RUN_MARK } from '../../support/run-mark.ts';
 import { waitUntil } from '../../support/wait.ts';
 import { endsOfLogs } from '../../support/server-logs.ts';
 
@@ -32,23 +33,15 @@ const REHEARSAL = v.object({
 });
 
 let folder: string;
-let environment: Record<string, string>;
+let environment: Readonly<Record<string, string>>;
 
 beforeAll(async () => {
   folder = await temporaryFolder();
-  environment = { QUORATE_BAO: await markedBao() };
+  environment = await markedServer(folder);
 });
 
-/** A kept cluster's servers run on by themselves, and quorate passes nothing on to them: this gives them the mark. */
-async function markedBao(): Promise<string> {
-  const path = join(folder, 'bao');
-  const marks = Object.entries(RUN_MARK).map(([name, value]) => `${name}='${value}' `);
-  await writeFile(path, `#!/bin/sh\n${marks.join('')}exec '${await baoBinary()}' "$@"\n`, { mode: 0o700 });
-  return path;
-}
-
 async function rehearse(directory: string, ...args: readonly string[]): Promise<v.InferOutput<typeof REHEARSAL>> {
-  const line = ['rehearse', '--format', 'json', '--directory', directory, ...args];
+  const line = ['rehearse', '--format', 'json', '--directory', directory, '--server', FLAVOUR, ...args];
   const ended = await quorate(line, { cwd: folder, env: environment });
   expect(ended.status, `${ended.stderr}\n${await endsOfLogs(join(folder, directory))}`).toBe(0);
   return v.parse(REHEARSAL, JSON.parse(ended.stdout));
@@ -109,15 +102,15 @@ it('keeps a cluster whose custodians can unseal with stock tools, and ends it', 
   const [pid] = processesNaming(`-config=${config}`);
   process.kill(pid ?? 0, 'SIGTERM');
   await waitUntil('the peer has ended', () => !isRunning(pid ?? 0));
-  const server = spawn(await baoBinary(), ['server', `-config=${config}`], {
+  const server = spawn(await serverBinary(), ['server', `-config=${config}`], {
     cwd: join(directory, 'peer-1'),
     stdio: 'ignore',
   });
   try {
     await waitUntil('the peer is sealed', async () => (await sealed(peer)) === true);
     for (const share of shares.slice(-threshold)) {
-      await run(await baoBinary(), ['operator', 'unseal', share], {
-        env: { BAO_ADDR: peer.address, BAO_CACERT: peer.caFile, HOME: folder },
+      await run(await serverBinary(), ['operator', 'unseal', share], {
+        env: { VAULT_ADDR: peer.address, VAULT_CACERT: peer.caFile, HOME: folder },
       });
     }
     await waitUntil('the peer is unsealed', async () => (await sealed(peer)) === false);
@@ -136,7 +129,7 @@ it('keeps a cluster whose custodians can unseal with stock tools, and ends it', 
   expect([again.status, errorCode(again)]).toEqual([1, 'file-missing']);
 });
 
-it("rehearses a team's own script with a seal of one HSM, and leaves nothing running", async () => {
+itOn('openbao')("rehearses a team's own script with a seal of one HSM, and leaves nothing running", async () => {
   const names = ["Zoë O'Neill", 'Jean-Luc Picard'];
   const notHere = (digit: string) => ({ file: 'keys/not-here.asc', fingerprint: digit.repeat(40) });
   const policy = [`${PATHS.rotateRecovery}/*`, `${PATHS.generateRoot}/*`]
@@ -199,10 +192,7 @@ describe('interrupted', () => {
   });
 });
 
-it('takes no script of another kind, and no folder that holds something', async () => {
-  await writeFile(join(folder, 'unseal.yaml'), renderYaml({ ceremony: 'unseal', title: 'Unseal', cluster: 'prod' }));
-  const other = await quorate(['rehearse', 'unseal.yaml', '--directory', 'no'], { cwd: folder, env: environment });
-  expect([other.status, errorCode(other)]).toEqual([1, 'usage']);
+it('takes no folder that holds something', async () => {
   const full = await quorate(['rehearse', '--directory', '.'], { cwd: folder, env: environment });
   expect([full.status, errorCode(full)]).toEqual([1, 'file-exists']);
 });

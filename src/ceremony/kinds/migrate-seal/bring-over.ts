@@ -77,6 +77,7 @@ async function instruct(run: Run, peer: Peer, options: BringOver): Promise<void>
   for (const line of stanzaLines(script, phase)) run.people.say(line, { asIs: true });
   await askUntil(run, {
     say: instruction(script, phase, peer.name),
+    task: { action: 'change-seal', peer: peer.name, seals: phase === 'before' ? 'both' : 'new' },
     why: async () => {
       const look = await lookAt(run, peer);
       return isReady(look, options) ? undefined : named(peer.name, describeLook(look));

@@ -229,7 +229,8 @@ export function finalStep(script: MigrateSealScript): Step {
         for (const peer of await unproved(run, script)) {
           if ((await lookAt(run, peer)).kind === 'open') {
             await assertSpare(run, peer);
-            await restartByHand(run, peer, instruction(script, 'after', peer.name));
+            const task = { action: 'change-seal', peer: peer.name, seals: 'new' } as const;
+            await restartByHand(run, peer, instruction(script, 'after', peer.name), { task });
           }
           const bySeal = script.to !== SHAMIR && script.from !== script.to;
           if (bySeal) await waitUntilOpen(run, peer, script.to);

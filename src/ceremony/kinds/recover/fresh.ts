@@ -44,13 +44,14 @@ export function emptyStep(script: RecoverScript): Step {
         const say =
           'Stop the servers of ALL peers. Move each data folder aside, and delete none of them: they are the only ' +
           'copy of what was written since the snapshot.';
-        await haveDone(run, say, [ASIDE]);
+        await haveDone(run, say, { fields: [ASIDE], task: { action: 'set-data-aside' } });
       }
       await askUntil(run, {
         say:
           `Start the server of ${peer.name}, and no other, with a new empty data folder. In the listener of its ` +
           `configuration, set http_read_timeout = "1h": by default, an upload of more than 30 s is cut off, and the ` +
           `snapshot has ${sizeOf(rotation)}.`,
+        task: { action: 'start-empty', peer: peer.name },
         why: () => whyNotEmpty(run, peer, rotation),
       });
       await run.record({

@@ -77,7 +77,7 @@ async function hasOldSeal(run: Run, peer: Peer, roster: Roster): Promise<boolean
     if (why === undefined) return true;
     if (asked > 0) run.people.say(`  ${why}.`);
     const say = `Restart the server of ${peer.name}, and no other, and leave it sealed.`;
-    await restartByHand(run, peer, say, async () => (await whyNotOldSeal(run, peer, roster)) === undefined);
+    await restartByHand(run, peer, say, { isBack: async () => (await whyNotOldSeal(run, peer, roster)) === undefined });
     const seal = await answersWithin(run, peer);
     const size = throwawaySize(roster);
     if (seal?.sealed === true && seal.initialised && seal.shares === size && seal.threshold === size) return false;

@@ -84,9 +84,10 @@ export function countStandbysToStop(surveys: readonly PeerSurvey[]): number {
 async function stopByHand(run: Run, standbys: readonly PeerSurvey[]): Promise<void> {
   for (const { peer, seal } of standbys) {
     // A restart would unseal it again.
-    const action = seal?.recoverySeal === true ? 'Stop' : 'Restart';
+    const action = seal?.recoverySeal === true ? 'stop' : 'restart';
     await askUntil(run, {
-      say: `${action} the server of ${peer.name}, by hand: Vault cannot seal a standby, and too few peers are left to elect it.`,
+      say: `${action === 'stop' ? 'Stop' : 'Restart'} the server of ${peer.name}, by hand: Vault cannot seal a standby, and too few peers are left to elect it.`,
+      task: { action, peer: peer.name },
       why: async () =>
         isOpen(await surveyPeer(peer, { signal: run.signal })) ? `${peer.name} is still unsealed` : undefined,
     });

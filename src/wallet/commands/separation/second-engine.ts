@@ -2,13 +2,11 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Context } from '../../../cli/context.ts';
-import { isQuorateError, QuorateError } from '../../../core/errors.ts';
+import { QuorateError } from '../../../core/errors.ts';
 import type { Comparison, Question } from '../../separation/compare.ts';
 import type { SeparationExport } from '../../separation/model.ts';
 import type { Peer } from '../../../vault/peer.ts';
-
-/** How long a temporary server of one peer may take to serve after it was unsealed. Milliseconds. */
-const READY_LIMIT = 60_000;
+import { openSinglePeer } from '../../../rehearsal/single-peer.ts';
 
 /**
  * Starts a temporary server on this machine for each kind of server that the exports are of, one after the other, puts
@@ -54,7 +52,7 @@ async function askOne(
     try {
       const [peer] = await context.peersOf(cluster.configFile, 'rehearsal');
       if (peer === undefined) throw new QuorateError('bug', 'the temporary server has no peer');
-      const session = await open(peer, signal);
+      const session = await openSinglePeer(peer, signal);
       try {
         await sameVersion(peer, exports);
         return await compareWithServer(session, questions);
@@ -66,34 +64,6 @@ async function askOne(
     }
   } finally {
     await rm(folder, { recursive: true, force: true });
-  }
-}
-
-async function open(peer: Peer, signal: AbortSignal): Promise<ReturnType<Peer['session']>> {
-  const made = await peer.initialise({ shares: 1, threshold: 1, recovery: false }, { signal });
-  try {
-    const [share] = made.shares;
-    if (share === undefined) throw new QuorateError('server-response', 'the temporary server returned no share');
-    await peer.unseal(share, { signal });
-    const until = Date.now() + READY_LIMIT;
-    while (!(await serves(peer))) {
-      if (Date.now() > until) throw new QuorateError('server-timeout', 'the temporary server did not become ready');
-      await new Promise((resolve) => setTimeout(resolve, 100));
-    }
-    return peer.session(made.rootToken);
-  } finally {
-    made.raw.wipe();
-    made.rootToken.wipe();
-    for (const share of made.shares) share.wipe();
-  }
-}
-
-async function serves(peer: Peer): Promise<boolean> {
-  try {
-    return (await peer.leader()).isSelf;
-  } catch (error) {
-    if (isQuorateError(error, 'sealed')) return false;
-    throw error;
   }
 }
 

@@ -1,0 +1,53 @@
+import { QuorateError } from '../core/errors.ts';
+import { partOf } from '../vault/responses.ts';
+import { type ClusterOptions, startCluster, type ThrowawayCluster } from './cluster.ts';
+import { openSinglePeer } from './single-peer.ts';
+import { connectPeer } from '../vault/connect.ts';
+
+/** A further temporary server, whose transit engine stands in for the HSM or key service of a script. */
+export interface KeyService {
+  readonly cluster: ThrowawayCluster;
+  /** The stanza of a transit seal, with its token. `disabled` marks the old seal of a migration. */
+  stanza(key: 'old' | 'new', disabled?: boolean): string;
+}
+
+const POLICY = 'path "transit/+/+" { capabilities = ["update"] }';
+
+/** @throws QuorateError as `startCluster`; then nothing runs. */
+export async function startKeyService(
+  options: Pick<ClusterOptions, 'folder' | 'binary' | 'flavour'> & { readonly signal: AbortSignal },
+): Promise<KeyService> {
+  const cluster = await startCluster({ ...options, peers: 1, audit: false });
+  const address = cluster.peers[0]?.address ?? '';
+  const peer = connectPeer({ name: 'the key service', address, ca: cluster.caFile });
+  try {
+    const session = await openSinglePeer(peer, options.signal);
+    await session.write('sys/mounts/transit', { type: 'transit' });
+    for (const key of ['old', 'new']) await session.write(`transit/keys/${key}`, {});
+    await session.write('sys/policies/acl/seal', { policy: POLICY });
+    const created = await session.request('POST', 'auth/token/create-orphan', { policies: ['seal'], period: '24h' });
+    session.close();
+    const token = partOf(created, 'auth')['client_token'];
+    if (typeof token !== 'string') throw new QuorateError('server-response', 'the key service issued no token');
+    return {
+      cluster,
+      stanza(key, disabled = false) {
+        const settings = {
+          address,
+          token,
+          tls_ca_cert: cluster.caFile,
+          mount_path: 'transit/',
+          key_name: key,
+          disabled,
+        };
+        const lines = Object.entries(settings).map(([name, value]) => `  ${name} = ${JSON.stringify(String(value))}`);
+        return ['seal "transit" {', ...lines, '}', ''].join('\n');
+      },
+    };
+  } catch (error) {
+    await cluster.stop();
+    throw error;
+  } finally {
+    peer.close();
+  }
+}

@@ -1,0 +1,89 @@
+import { dirname } from 'node:path';
+import type { InitScript } from '../ceremony/kinds/init/script.ts';
+import { type MigrateSealScript, SHAMIR } from '../ceremony/kinds/migrate-seal/script.ts';
+import { withActive } from '../ceremony/leadership.ts';
+import { waitUntilApplied } from '../ceremony/rotation/applied.ts';
+import { votersHealthy } from '../ceremony/rotation/voters.ts';
+import type { CommonScript } from '../ceremony/script.ts';
+import { isQuorateError, QuorateError } from '../core/errors.ts';
+import type { Peer } from '../vault/peer.ts';
+import type { ThrowawayCluster } from './cluster.ts';
+import type { MadeUpCustodian } from './custodians.ts';
+import type { KeyService } from './key-service.ts';
+import type { MigrationStanzas } from './operator.ts';
+import { addedScriptText, ceremonyScriptText, REHEARSAL_CLUSTER } from './script.ts';
+import { restartAll } from './seal.ts';
+import type { Stage } from './stage.ts';
+
+const VOTERS_TIMEOUT_MS = 120_000;
+
+/** A temporary cluster right after its init. */
+export interface Initialised {
+  readonly stage: Stage;
+  readonly init: InitScript;
+  readonly cluster: ThrowawayCluster;
+  readonly peers: readonly Peer[];
+  readonly everybody: readonly MadeUpCustodian[];
+  readonly hasAutoUnseal: boolean;
+  readonly keyService: KeyService | undefined;
+  readonly say: (line: string) => void;
+  readonly signal: AbortSignal;
+}
+
+/**
+ * Brings the cluster into the state that a script of another kind than init starts from, and runs the script.
+ * @returns the folder of its record. @throws QuorateError as ceremonies do.
+ */
+export async function rehearseCeremony(script: CommonScript, initialised: Initialised): Promise<string> {
+  const { stage, cluster, peers, everybody, keyService, say, signal } = initialised;
+  const run = { cluster: { name: REHEARSAL_CLUSTER, peers }, signal, login: (peer: Peer) => stage.login(peer) };
+  say('Waiting until all peers are voters');
+  // The ceremony's own preflight reports a cluster that is still not healthy then.
+  await withActive(run, (session) => votersHealthy(run, session, VOTERS_TIMEOUT_MS));
+  const failedRotation = script.ceremony === 'recover' ? await breakRotationOff(initialised) : undefined;
+  if (script.ceremony === 'unseal') {
+    await waitUntilApplied(run, true);
+    say('Restarting every peer, which seals it');
+    await restartAll(cluster);
+  }
+  let stanzas: MigrationStanzas | undefined;
+  if (script.ceremony === 'migrate-seal' && keyService !== undefined) {
+    say('A transit seal stands in for each seal of the script that is not shamir: your stanzas are not tried');
+    stanzas = migrationStanzas(script as MigrateSealScript, keyService);
+  }
+  const [first] = stage.holders;
+  if (first !== undefined) say(`The encrypted shares of the made-up custodians are in ${dirname(first.shareFile)}`);
+  say(`Your script (${script.ceremony}): ${script.title}`);
+  return stage.perform(ceremonyScriptText(script, everybody, failedRotation), { stanzas });
+}
+
+function migrationStanzas({ from, to }: MigrateSealScript, keyService: KeyService): MigrationStanzas {
+  return (seals) =>
+    [
+      to === SHAMIR ? '' : keyService.stanza('new'),
+      from === SHAMIR || seals === 'new' ? '' : keyService.stanza('old', true),
+    ].join('\n');
+}
+
+/** Leaves what a recovery starts from: the record of a rotation that took its snapshot, and no peer that runs. */
+async function breakRotationOff({ stage, init, cluster, everybody, hasAutoUnseal, say }: Initialised): Promise<string> {
+  const { shares, threshold, custodians } = init;
+  const ceremony = hasAutoUnseal ? 'rotate-recovery-key' : 'rotate-root-key';
+  say('A rotation to recover from: it is broken off after its snapshot');
+  const text = addedScriptText(init, everybody, {
+    ceremony,
+    title: 'A rotation that fails',
+    shares,
+    threshold,
+    custodians,
+  });
+  try {
+    await stage.perform(text, { isPreparation: true, breaksOff: true });
+  } catch (error) {
+    if (!isQuorateError(error, 'ceremony-interrupted')) throw error;
+    say('Stopping every peer');
+    await cluster.stop('SIGTERM');
+    return stage.records.at(-1) ?? '';
+  }
+  throw new QuorateError('bug', 'the rotation of a rehearsal completed without its new shares');
+}

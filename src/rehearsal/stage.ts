@@ -1,0 +1,117 @@
+import { existsSync } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
+import { join, resolve } from 'node:path';
+import { type CeremonySetting, startCeremony } from '../ceremony/engine.ts';
+import { ROLE_ID_FILE } from '../ceremony/kinds/init/login.ts';
+import { loadScript } from '../ceremony/load.ts';
+import type { People } from '../ceremony/people.ts';
+import { ROSTER_FILE } from '../ceremony/roster/keep.ts';
+import { loadRoster } from '../ceremony/roster/roster.ts';
+import { defined } from '../core/defined.ts';
+import { readText } from '../core/files/files.ts';
+import type { Programs } from '../core/programs/programs.ts';
+import type { Peer, Session } from '../vault/peer.ts';
+import type { ThrowawayCluster } from './cluster.ts';
+import type { MadeUpCustodian } from './custodians.ts';
+import { type MigrationStanzas, withOperator } from './operator.ts';
+import { type Holder, madeUpPeople } from './people.ts';
+import { REHEARSAL_CLUSTER } from './script.ts';
+
+export const SECRET_ID_FILE = 'ceremony-login.secret-id';
+
+export interface StageOptions extends Pick<CeremonySetting, 'tools' | 'policy' | 'quorate' | 'signal'> {
+  /** Everything is written there. */
+  readonly directory: string;
+  readonly programs: Programs;
+  /** Logs in with the AppRole that the init has made. */
+  readonly login: (peer: Peer, files: { readonly roleId: string; readonly secretIdFile: string }) => Promise<Session>;
+  readonly say: (line: string) => void;
+  readonly progress: People['progress'];
+  /** Plays the people in place of the automatic ones; each custodian's GnuPG home is known by name. */
+  readonly play?: (homes: ReadonlyMap<string, string>) => People;
+}
+
+interface Performance {
+  /** It only prepares the cluster for the user's script, and so asks the user nothing. */
+  readonly isPreparation?: boolean;
+  /** The custodians leave when the new shares are to be verified. */
+  readonly breaksOff?: boolean;
+  readonly stanzas?: MigrationStanzas | undefined;
+}
+
+/** Runs ceremonies one after the other on a temporary cluster, and remembers who holds which share. */
+export class Stage {
+  /** The custodians of the shares that are valid, and their roster; empty before the init. */
+  holders: readonly Holder[] = [];
+  roster = '';
+  /** The folders of the records so far, the init's first. */
+  readonly records: string[] = [];
+  readonly #options: StageOptions;
+  readonly #cluster: ThrowawayCluster;
+  readonly #peers: readonly Peer[];
+  readonly #everybody: readonly MadeUpCustodian[];
+
+  constructor(
+    options: StageOptions,
+    cluster: ThrowawayCluster,
+    peers: readonly Peer[],
+    everybody: readonly MadeUpCustodian[],
+  ) {
+    this.#options = options;
+    this.#cluster = cluster;
+    this.#peers = peers;
+    this.#everybody = everybody;
+  }
+
+  async login(peer: Peer): Promise<Session> {
+    const { directory, login } = this.#options;
+    const roleId = (await readText(join(this.records[0] ?? directory, ROLE_ID_FILE))).trim();
+    return login(peer, { roleId, secretIdFile: join(directory, SECRET_ID_FILE) });
+  }
+
+  /** Writes the script beside the records and runs it. @returns the folder of its record. @throws as `startCeremony`. */
+  async perform(
+    text: string,
+    { isPreparation = false, breaksOff = false, stanzas }: Performance = {},
+  ): Promise<string> {
+    const { directory, say, play, programs } = this.#options;
+    const loaded = await loadScript(text, 'the script of the rehearsal');
+    const scriptFile = `${loaded.kind.name}.yaml`;
+    await writeFile(join(directory, scriptFile), text, { flag: 'wx', mode: 0o600 });
+    const everybody = this.#everybody;
+    const issued: Holder[] = [];
+    const people =
+      (isPreparation ? undefined : play?.(new Map(everybody.map(({ name, gnupgHome }) => [name, gnupgHome])))) ??
+      madeUpPeople({
+        ...this.#options,
+        everybody,
+        gpg: programs.gpg,
+        givers: ({ isNew = false }) =>
+          isNew && breaksOff ? [] : isNew || this.holders.length === 0 ? issued : this.holders,
+      });
+    const prove: People['prove'] = (share) => {
+      issued.push({ name: share.holder, shareFile: resolve(this.records.at(-1) ?? directory, share.file) });
+      return people.prove(share);
+    };
+    const setting: CeremonySetting = {
+      ...this.#options,
+      cluster: { name: REHEARSAL_CLUSTER, peers: this.#peers },
+      people: withOperator({ ...people, prove }, this.#cluster, stanzas),
+      scriptFolder: directory,
+      login: (peer) => this.login(peer),
+      accepted: new Map(),
+      ...defined({ roster: this.roster === '' ? undefined : await loadRoster(this.roster) }),
+      onStep: (number, step, steps) => {
+        say(`  ${number}/${steps}  ${step.title}`);
+      },
+    };
+    const onFolder = (made: string): void => {
+      this.records.push(made);
+    };
+    const records = join(directory, 'records');
+    const { folder } = await startCeremony(loaded, setting, { records, scriptFile, rehearsal: true, onFolder });
+    if (issued.length > 0) this.holders = issued;
+    if (existsSync(join(folder, ROSTER_FILE))) this.roster = join(folder, ROSTER_FILE);
+    return folder;
+  }
+}
