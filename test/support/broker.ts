@@ -43,8 +43,6 @@ export interface TestBroker {
 }
 
 export interface BrokerOptions {
-  /** The server's make. Default OpenBao. */
-  readonly flavour?: 'openbao' | 'vault';
   readonly engine: 'postgresql' | 'mariadb' | 'mysql' | 'redis' | 'valkey' | 'mongodb';
   /** Starts the database, where it is another than Debian's. */
   readonly database?: () => Promise<TestDatabase>;
@@ -130,7 +128,7 @@ async function prepareDatabase(database: TestDatabase, setup: unknown): Promise<
 export async function startBroker(options: BrokerOptions): Promise<TestBroker> {
   const [database, live, folder] = await Promise.all([
     (options.database ?? STARTS[options.engine])(),
-    initialisedCluster({ flavour: options.flavour ?? 'openbao', peers: options.peers ?? 1, shares: 1, threshold: 1 }),
+    initialisedCluster({ peers: options.peers ?? 1, shares: 1, threshold: 1 }),
     temporaryFolder(),
   ]);
   const proxy = await startDatabaseProxy(database);

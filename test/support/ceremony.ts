@@ -93,7 +93,6 @@ export async function prepareCeremony(options: CeremonyOptions): Promise<TestCer
   const setting = (loaded: object) => {
     const script = loaded as InitScript;
     const { signal } = new AbortController();
-    // Each sitting has its own people, who give their shares from the first again.
     const people = madeUpPeople({
       everybody: options.crew as readonly MadeUpCustodian[],
       gpg,

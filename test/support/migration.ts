@@ -1,6 +1,5 @@
-import { readFile, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
 import { expect } from 'vitest';
+import { replaceSeal } from '../../src/rehearsal/layout.ts';
 import { callPeer, type LiveCluster, reseal, unsealAll, waitForAll, waitForVoters } from './cluster.ts';
 import { at } from './http.ts';
 import { leader } from './rotation-faults.ts';
@@ -13,12 +12,8 @@ export type Stanzas = (type: string, disabled: boolean) => string | Promise<stri
 
 export const DISABLED = '  disabled = "true"\n';
 
-/** Puts seal stanzas, and no others, into the configuration of a peer. */
-export async function writeSeal({ cluster }: LiveCluster, index: number, stanzas: string): Promise<void> {
-  const file = join(cluster.peers[index]?.folder ?? '', 'server.hcl');
-  const text = await readFile(file, 'utf8');
-  await writeFile(file, `${text.replaceAll(/\nseal "[\s\S]*?\n}\n/g, '\n')}\n${stanzas}\n`);
-}
+export const writeSeal = ({ cluster }: LiveCluster, index: number, stanzas: string): Promise<void> =>
+  replaceSeal(cluster.peers[index]?.folder ?? '', stanzas);
 
 /** Does to the servers what people are told to: their configuration first, then a restart. */
 export function administering(live: LiveCluster, stanzas: Stanzas): (say: string) => Promise<void> {

@@ -11,7 +11,7 @@ import { type Write, writesOn } from './torn-disk.ts';
 import { waitUntil } from './wait.ts';
 
 /** Whether a new share is asked for. */
-export const isNew = (request: { readonly wanted?: string }): boolean => request.wanted?.includes('new') === true;
+export const isNew = (request: { readonly isNew?: boolean }): boolean => request.isNew === true;
 
 /** Calls `act` when the n-th new share is about to be given, once. */
 export function atNewShare(number: number, act: () => Promise<unknown>): NonNullable<RotationTest['onShare']> {

@@ -118,7 +118,7 @@ export async function prepareRotation(test: RotationTest): Promise<RotationCerem
         return work(() => undefined);
       },
       async nextShare(request) {
-        const wantsNew = request.wanted?.includes('new') === true;
+        const wantsNew = request.isNew === true;
         const set = wantsNew ? fresh : oldShares;
         const who = [...set.keys()].find((name) => !request.present.includes(name));
         if (who === undefined) return null;

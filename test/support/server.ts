@@ -40,18 +40,17 @@ export async function binaryOf(server: ServerName): Promise<string> {
     () => path,
     () => undefined,
   );
-  const lookedUp = flavour === 'openbao' ? 'QUORATE_BAO' : 'QUORATE_VAULT';
-  return findServer(flavour, { PATH: process.env['PATH'], [lookedUp]: process.env[variable] ?? installed });
+  return findServer(flavour, {
+    PATH: process.env['PATH'],
+    [INSTALLED[flavour].variable]: process.env[variable] ?? installed,
+  });
 }
 
 export const baoBinary = (): Promise<string> => binaryOf('openbao');
 
-/** The program of the server under test, or of the given flavour. Throws without one. */
-export function serverBinary(flavour: Flavour = FLAVOUR): Promise<string> {
-  return binaryOf(flavour === FLAVOUR ? SERVER : flavour);
-}
+export const serverBinary = (): Promise<string> => binaryOf(SERVER);
 
 /** The variable that makes quorate use the program of the server under test. */
 export async function serverVariable(): Promise<Readonly<Record<string, string>>> {
-  return { [FLAVOUR === 'openbao' ? 'QUORATE_BAO' : 'QUORATE_VAULT']: await serverBinary() };
+  return { [INSTALLED[FLAVOUR].variable]: await serverBinary() };
 }

@@ -2,6 +2,8 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { FLAVOUR } from './server.ts';
 
+export const ROOT_KEY = FLAVOUR === 'openbao' ? 'core/root-key' : 'core/master';
+
 /**
  * What a rotation of the root key under a Shamir seal writes, in this order and each on its own (both servers): the
  * root key wrapped with the key of the shares, the keyring, the root key for standbys, the key of the shares, and the
@@ -10,7 +12,7 @@ import { FLAVOUR } from './server.ts';
 export const WRITES = [
   'core/hsm/barrier-unseal-keys',
   'core/keyring',
-  FLAVOUR === 'openbao' ? 'core/root-key' : 'core/master',
+  ROOT_KEY,
   'core/shamir-kek',
   'core/seal-config',
 ] as const;

@@ -11,7 +11,7 @@ interface StaleAttempt {
 
 /**
  * Attempts that may still be in the memory of a peer that stopped leading in one: it answers for the new leader then, so
- * that nobody sees them or can cancel them before it leads again (OpenBao 2.7.2). They make no token that anybody could
+ * that nobody sees them or can cancel them before it leads again (both servers). They make no token that anybody could
  * read, since their one-time pad is gone, but they keep others from starting.
  */
 export function staleAttempts(events: readonly RecordLine[]): readonly StaleAttempt[] {
@@ -37,8 +37,8 @@ export async function tellStale(run: Run): Promise<void> {
   const surveys = await surveyCluster(run);
   for (const { peer, nonce } of stale) {
     const survey = surveys.find((one) => one.peer.name === peer);
-    // One that leads was just asked. Of HashiCorp Vault's nothing outlives a leadership, nor a sealing of either's.
-    if (survey?.state === 'active' || survey?.state === 'sealed' || survey?.seal?.flavour === 'vault') continue;
+    // The active node was just asked, and a seal ends every attempt.
+    if (survey?.state === 'active' || survey?.state === 'sealed') continue;
     const text = `${peer} stopped leading with a void attempt (nonce ${nonce}) in its memory, and shows it when it leads again: the next ceremony offers to cancel it. A restart of ${peer} ends it too.`;
     run.people.say(text);
     await run.record({ event: 'note', text });

@@ -165,7 +165,7 @@ async function statusOf(
       await sleep(POLL);
     }
   } catch (error) {
-    // A standby of HashiCorp Vault holds nothing (it forgets at step-down) and sends on to the leader.
+    // A standby of Vault sends on to the active node. It forgets a rekey at step-down; for root tokens see `tellStale`.
     if (isQuorateError(error, 'server-redirect')) return undefined;
     throw error;
   }

@@ -18,7 +18,8 @@ import { callPeer, freshCluster, temporaryFolder } from '../../support/cluster.t
 import { madeUpCustodians } from '../../support/custodians.ts';
 import { at } from '../../support/http.ts';
 import { describeOn } from '../../support/only-on.ts';
-import { PATHS } from '../../support/server.ts';
+import { PATHS, SERVER } from '../../support/server.ts';
+import { verifyAudit } from '../../../src/ceremony/record/audit/verify.ts';
 
 let crew: Crew;
 
@@ -94,6 +95,11 @@ describeOn('vault')('init of HashiCorp Vault', () => {
       'PUT and DELETE sys/generate-root/attempt',
     ]);
     expect(events.find((one) => one.event === 'check' && one.code === 'audit')).toMatchObject({ ok: true });
+    const files = cluster.peers.map(({ auditFile }) => auditFile);
+    const { audit } = await verifyAudit({ lines: events, files, others: () => Promise.resolve([]) });
+    // The trial rotation has no ceremony lock, and Vault 1 logs no rotation.
+    const unfound = audit.calls.filter(({ state }) => state !== 'found').map(({ request, state }) => [request, state]);
+    expect([unfound, audit.others]).toEqual([SERVER === 'vault' ? [] : [['PUT sys/rekey/init', 'not logged']], []]);
   });
 
   it('says beforehand that the script makes no audit device, and stops without one where that was accepted', async () => {

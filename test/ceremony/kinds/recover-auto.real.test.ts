@@ -15,7 +15,7 @@ import {
 } from '../../support/rotation.ts';
 import { withProxy } from '../../support/rotation-faults.ts';
 import { PATHS } from '../../support/server.ts';
-import { putBack, writesOn } from '../../support/torn-disk.ts';
+import { putBack, ROOT_KEY, writesOn } from '../../support/torn-disk.ts';
 
 const HOLDERS = ['Alice Example', 'Bo Example', 'Cleo Example'];
 
@@ -66,7 +66,7 @@ describe('recover of a cluster that opens itself', () => {
 
   it('brings the old root key back where its write was torn, and all stays sealed', async () => {
     const { rotation, error } = await tear(
-      { path: `${PATHS.rotateRoot}/update`, skip: 1, left: ['core/keyring', 'core/root-key'] },
+      { path: `${PATHS.rotateRoot}/update`, skip: 1, left: ['core/keyring', ROOT_KEY] },
       { script: { ceremony: 'rotate-root-key', seal: 'auto' } },
     );
     expect(error).toMatchObject({

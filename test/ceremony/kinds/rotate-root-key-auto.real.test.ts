@@ -17,7 +17,7 @@ import {
   underWay,
 } from '../../support/rotation.ts';
 import { leader, throughFreeze, withProxy } from '../../support/rotation-faults.ts';
-import { PATHS } from '../../support/server.ts';
+import { FLAVOUR, PATHS } from '../../support/server.ts';
 import { waitUntil } from '../../support/wait.ts';
 
 const SCRIPT = { ceremony: 'rotate-root-key', seal: 'auto' };
@@ -110,7 +110,9 @@ describe('rotate-root-key of a cluster that unseals itself', () => {
     });
     if (code === 'outcome-unknown') return;
     expect(code).toBe('nothing was thrown');
-    expect(liveBy(await eventsOf(ceremony.folder))).toBe('rotating the root key once more');
+    // Vault has no such call: there the recovery shares are given again.
+    const repair = FLAVOUR === 'openbao' ? 'rotating the root key once more' : 'the reply';
+    expect(liveBy(await eventsOf(ceremony.folder))).toBe(repair);
     await proxy.close();
     await opensItself(live);
   });

@@ -149,53 +149,39 @@ describe('a drill on three peers', () => {
 });
 
 describe('a root token on three peers', () => {
-  itOn('vault')('starts again when the active node steps down, which then forgets the attempt', async () => {
+  it('does the plan and leaves no root token, tells what a peer that stopped leading may hold, and cancels that when it leads again', async () => {
     const first = await leader(live);
+    const name = live.cluster.peers[first]?.name ?? '';
     const [one = '', two = ''] = quorum;
     const steppingDown = (): Promise<string> => stepDown(live).then(() => two);
-    const ceremony = await prepare({ givers: [one, steppingDown, one, two] });
+    const script = planOf();
+    const ceremony = await prepare({ script, givers: [one, steppingDown, one, two] });
     await ceremony.start();
     await expectDone(live, ceremony);
+    expect(await exists(live, script)).toBe(true);
+    const events = await eventsOf(ceremony.folder ?? '');
+    const accepted = events.filter((event) => event.event === 'share.accepted');
+    expect(accepted.slice(-2).map(({ who }) => who)).toEqual(HOLDERS.slice(0, 2));
+    expect(events.filter(({ event }) => event === 'token.revoked')).toHaveLength(1);
+    expect(ceremony.said.join('\n')).toContain('+ policy: path "app/*"');
+    const notes = await notesOf(ceremony.folder);
+    const told = notes.find((text) => text.startsWith(`${name} stopped leading with a void attempt`));
+    expect(told).toBeDefined();
+
     await leadAgain(live, first);
-    expect(at(await attemptOf(live), 'started')).toBe(false);
+    const nonce = String(at(await attemptOf(live), 'nonce'));
+    expect(told).toContain(nonce);
+    const unasked = await prepare();
+    expect(await codeOf(unasked.start())).toBe('preflight-failed');
+    const asked: string[] = [];
+    const next = await prepare({
+      people: { acceptException: (question) => Promise.resolve(asked.push(question) > 0) },
+    });
+    await next.start();
+    await expectDone(live, next);
+    expect(asked).toHaveLength(1);
+    expect(asked[0]).toContain(`${name} holds the generation of a root token (nonce ${nonce}, progress 1)`);
   });
-
-  itOn('openbao')(
-    'does the plan and leaves no root token, tells what a peer that stopped leading may hold, and cancels that when it leads again',
-    async () => {
-      const first = await leader(live);
-      const name = live.cluster.peers[first]?.name ?? '';
-      const [one = '', two = ''] = quorum;
-      const steppingDown = (): Promise<string> => stepDown(live).then(() => two);
-      const script = planOf();
-      const ceremony = await prepare({ script, givers: [one, steppingDown, one, two] });
-      await ceremony.start();
-      await expectDone(live, ceremony);
-      expect(await exists(live, script)).toBe(true);
-      const events = await eventsOf(ceremony.folder ?? '');
-      const accepted = events.filter((event) => event.event === 'share.accepted');
-      expect(accepted.slice(-2).map(({ who }) => who)).toEqual(HOLDERS.slice(0, 2));
-      expect(events.filter(({ event }) => event === 'token.revoked')).toHaveLength(1);
-      expect(ceremony.said.join('\n')).toContain('+ policy: path "app/*"');
-      const notes = await notesOf(ceremony.folder);
-      const told = notes.find((text) => text.startsWith(`${name} stopped leading with a void attempt`));
-      expect(told).toBeDefined();
-
-      await leadAgain(live, first);
-      const nonce = String(at(await attemptOf(live), 'nonce'));
-      expect(told).toContain(nonce);
-      const unasked = await prepare();
-      expect(await codeOf(unasked.start())).toBe('preflight-failed');
-      const asked: string[] = [];
-      const next = await prepare({
-        people: { acceptException: (question) => Promise.resolve(asked.push(question) > 0) },
-      });
-      await next.start();
-      await expectDone(live, next);
-      expect(asked).toHaveLength(1);
-      expect(asked[0]).toContain(`${name} holds the generation of a root token (nonce ${nonce}, progress 1)`);
-    },
-  );
 });
 
 describe('the ceremony lock on three peers', () => {

@@ -183,7 +183,7 @@ describe('namespaces on one peer, when things go wrong', () => {
     /** A rotation whose sittings can be ended at any line of their records. */
     const mortal = async (
       namespace: LiveNamespace,
-      onShare?: (request: { readonly wanted?: string }) => void,
+      onShare?: (request: { readonly isNew?: boolean }) => void,
     ): Promise<{ readonly ceremony: RotationCeremony; readonly sit: (lines: number) => Sitting }> => {
       const base = settingIn(live(), peersOf(live().cluster), namespace.path);
       const [own] = base.cluster.peers;

@@ -13,7 +13,7 @@ import { describeOn } from '../../support/only-on.ts';
 import { errorCode } from '../../support/quorate.ts';
 
 describeOn('vault').skipIf(mongod === undefined)('MongoDB with HashiCorp Vault', () => {
-  const shared = sharedBroker({ engine: 'mongodb', flavour: 'vault', tls: 'verify-full' });
+  const shared = sharedBroker({ engine: 'mongodb', tls: 'verify-full' });
   const doctor = async (role: string, expected: string): Promise<readonly Finding[]> => {
     const { runHere, folder, database, root } = shared();
     await writeFile(join(folder, 'root.password'), database.root.password, { mode: 0o600 });

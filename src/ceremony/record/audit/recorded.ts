@@ -1,5 +1,5 @@
 import { defined } from '../../../core/defined.ts';
-import { linesOf, type RecordLine } from '../events.ts';
+import type { RecordLine } from '../events.ts';
 import { hashedIn } from './hashes.ts';
 import type { LoggedCall } from './logged.ts';
 
@@ -64,9 +64,11 @@ export function recordedCeremony(lines: readonly RecordLine[]): RecordedCeremony
     for (const text of [nonce, accessor]) if (text !== undefined) texts.set(text, [text]);
   for (const line of lines) {
     const text = line.event === 'audit.hashes' ? (line.nonce ?? line.accessor) : undefined;
-    if (line.event !== 'audit.hashes' || text === undefined) continue;
+    if (line.event !== 'audit.hashes' || line.of === 'reply' || text === undefined) continue;
     texts.set(text, [...(texts.get(text) ?? [text]), ...Object.values(line.hashes)]);
   }
+  const replies = replyHashes(lines);
+  for (const [nonce, hashes] of replies) texts.set(nonce, [...(texts.get(nonce) ?? [nonce]), ...hashes]);
   return {
     ...(first?.event === 'ceremony.opened' ? { id: first.id, kind: first.kind } : { id: '', kind: '' }),
     from: times[0] ?? 0,
@@ -87,11 +89,7 @@ export function recordedCeremony(lines: readonly RecordLine[]): RecordedCeremony
     }),
     texts,
     unhashed: new Set([...texts].flatMap(([text, known]) => (known.length === 1 ? [text] : []))),
-    loggedByReply: new Map(
-      linesOf(lines, 'audit.hashes').flatMap(({ of, nonce, hashes }) =>
-        of === 'reply' && nonce !== undefined ? [[nonce, { hashed: Object.keys(hashes).length > 0 }]] : [],
-      ),
-    ),
+    loggedByReply: new Map([...replies].map(([nonce, hashes]) => [nonce, { hashed: hashes.length > 0 }])),
     nonces: new Set(lines.flatMap((line) => nonceIn(line) ?? [])),
     unseals: lines.flatMap((line, index) =>
       line.event === 'share.accepted' && line.request.endsWith(' sys/unseal')
@@ -99,6 +97,22 @@ export function recordedCeremony(lines: readonly RecordLine[]): RecordedCeremony
         : [],
     ),
   };
+}
+
+/** The HMACs of each operation's start on Vault 2, by its nonce and by the nonces of its verification. */
+function replyHashes(lines: readonly RecordLine[]): ReadonlyMap<string, readonly string[]> {
+  const byNonce = new Map<string, readonly string[]>();
+  let latest: readonly string[] | undefined;
+  for (const line of lines) {
+    if (line.event === 'operation.starting') latest = undefined;
+    if (line.event === 'audit.hashes' && line.of === 'reply' && line.nonce !== undefined) {
+      latest = Object.values(line.hashes);
+      byNonce.set(line.nonce, latest);
+    }
+    const verifies = line.event === 'share.accepted' && line.request.endsWith('/verify');
+    if (verifies && line.nonce !== undefined && latest !== undefined) byNonce.set(line.nonce, latest);
+  }
+  return byNonce;
 }
 
 function nonceIn(line: RecordLine): string | undefined {

@@ -47,7 +47,12 @@ export async function verifyAudit(options: AuditOptions): Promise<AuditResult> {
   const findings = [
     ...logs.flatMap(logFindings),
     ...spanFindings(known, logs),
-    ...callFindings(known, audit, asked),
+    ...callFindings(
+      known,
+      audit,
+      asked,
+      calls.some((call) => call.opaque && isNear(call, known.from, known.to)),
+    ),
     ...ownedFindings(audit.others),
     ...audit.others.flatMap((one) => (one.ceremony === undefined ? [otherFinding(one, alone)] : [])),
   ];
@@ -130,9 +135,10 @@ function spanFindings({ kind, from, to, peers, calls }: RecordedCeremony, logs: 
 }
 
 function callFindings(
-  { calls: recorded, unhashed }: RecordedCeremony,
+  { calls: recorded }: RecordedCeremony,
   { calls }: AuditTie,
   asked: AuditHashes['missing'],
+  isVault2: boolean,
 ): Said[] {
   if (recorded.length === 0)
     return [['note', 'the ceremony made no call that a server logs: an unseal leaves no trace']];
@@ -153,10 +159,9 @@ function callFindings(
   for (const { seq, request } of missing) said.push(['fail', `in no log: ${request} (line ${seq} of the record)`]);
   if (unsure.length > 0) {
     const why = asked === undefined ? '' : ` The server did not tell them: ${asked}.`;
-    const cause =
-      unhashed.size === 0
-        ? 'Vault 2 logs an HMAC of the reply in place of the nonce, and the record lacks that HMAC. They match by path and time only'
-        : `the record has no HMACs of the nonces.${why} A server can tell them (--cluster) while it has the audit device of then`;
+    const cause = isVault2
+      ? 'Vault 2 logs an HMAC of the reply in place of the nonce, and the record lacks that HMAC. They match by path and time only'
+      : `the record has no HMACs of the nonces.${why} A server can tell them (--cluster) while it has the audit device of then`;
     said.push([
       'unchecked',
       `${counted(unsure.length, 'call', 'calls')} cannot be told from those of others: ${cause}`,

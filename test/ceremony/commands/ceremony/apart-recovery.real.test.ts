@@ -144,7 +144,7 @@ describe('a rotation of the recovery key', () => {
     desk = await resumed();
     // A new share that never arrived cannot be given again; with a new invitation all can.
     const first = await invitationTo(apart, 'verify', seen);
-    const lost = await loseShare(apart, alice, first, /rotate\/recovery\/verify$/, ...own(alice));
+    const lost = await loseShare(apart, alice, first, /\/verify$/, ...own(alice));
     expect(lost.status, lost.stderr).toBe(0);
     await give(first, [alice]);
     const verify = await invitationTo(apart, 'verify', seen);

@@ -159,7 +159,7 @@ describe('a rotation of the root key', () => {
     await desk.waitFor("Alice's receipt is for another step");
     // Counted, and the machine dies before it hears of it: the share is not given again, which would count twice.
     const ticket = ['--ticket', tickets.get(alice) ?? ''];
-    await killBetween(apart, alice, verify, /rotate\/root\/verify$/, ...own(alice), ...ticket);
+    await killBetween(apart, alice, verify, /\/verify$/, ...own(alice), ...ticket);
     await handIn(apart, await ticketed(alice, verify, ...own(alice)));
     await desk.waitFor(/receipt of Alice: peer-\d: unclear/);
     await handIn(apart, await ticketed(bo, verify, ...own(bo)));

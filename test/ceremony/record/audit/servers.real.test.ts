@@ -9,7 +9,11 @@ import { type AuditOptions, verifyAudit } from '../../../../src/ceremony/record/
 import type { Verification } from '../../../../src/ceremony/record/verify.ts';
 import type { Command } from '../../../../src/cli/command.ts';
 import { Secret } from '../../../../src/core/secret.ts';
-import { parseEntry } from '../../../../src/vault/audit-entry.ts';
+import type { AuditEntry } from '../../../../src/vault/audit-entry.ts';
+import type { Finding } from '../../../../src/watch/finding.ts';
+import { Lines } from '../../../../src/watch/lines.ts';
+import { makeRules } from '../../../../src/watch/rules.ts';
+import { Watcher } from '../../../../src/watch/watcher.ts';
 import { dataOf } from '../../../../src/vault/responses.ts';
 import { peersOf } from '../../../support/ceremony.ts';
 import { callPeer, sharedCluster, temporaryFolder } from '../../../support/cluster.ts';
@@ -83,7 +87,9 @@ describe(`records of ceremonies and the audit log of ${SERVER}`, () => {
       expect(wrongIn(verification)).toEqual([]);
       const states = (verification.audit?.calls ?? []).map(({ state }) => state);
       expect(states[0]).toBe('found');
-      expect(states.every((state) => state === 'found' || (FLAVOUR === 'vault' && state === 'not logged'))).toBe(true);
+      expect(states.every((state) => state === 'found' || (SERVER === 'vault-1.21' && state === 'not logged'))).toBe(
+        true,
+      );
       expect(said.split('\n').filter((line) => line.length > 80 && line.includes('audit log'))).toEqual([]);
     }
 
@@ -102,12 +108,14 @@ describe(`records of ceremonies and the audit log of ${SERVER}`, () => {
 
     const ceremonies = new RecordedCeremonies(records);
     await ceremonies.refresh();
-    const entries = readFileSync(log, 'utf8')
-      .split('\n')
-      .map((line) => parseEntry(Buffer.from(line)));
-    const owners = entries.flatMap((entry) =>
-      entry?.type === 'response' && entry.request.path === `${base}/update` ? [ceremonies.ceremonyOf(entry)] : [],
-    );
+    const owners: (string | undefined)[] = [];
+    const isRecorded = ({ rule }: Finding, entry: AuditEntry): boolean => {
+      if (rule === 'quorum-operation' && entry.request.path === `${base}/update`)
+        owners.push(ceremonies.ceremonyOf(entry));
+      return true;
+    };
+    const watcher = new Watcher({ rules: makeRules(), isRecorded, tell: () => undefined });
+    for (const timed of new Lines().push(readFileSync(log))) watcher.see(timed, { log });
     expect(owners).toEqual([basename(kept[1] ?? ''), basename(kept[1] ?? ''), undefined, undefined]);
   });
 
@@ -123,7 +131,9 @@ describe(`records of ceremonies and the audit log of ${SERVER}`, () => {
       );
     const ask: AuditOptions['ask'] = (text) => askAuditHashes(session, text);
     expect(await compare({ lines: released })).not.toEqual([]);
-    expect(await compare({ lines: released, ask })).toEqual([]);
+    // Vault 2 logs an HMAC of the reply, which no server can tell afterwards.
+    const later = SERVER === 'vault' ? [expect.stringContaining('by path and time only')] : [];
+    expect(await compare({ lines: released, ask })).toEqual(later);
     await enableAudit();
     expect(await compare({ lines: released, ask })).not.toEqual([]);
     expect(await compare({ lines: whole })).toEqual([]);

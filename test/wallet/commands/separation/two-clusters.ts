@@ -8,8 +8,8 @@ import { promisify } from 'node:util';
 import { beforeAll, expect } from 'vitest';
 import { defined } from '../../../../src/core/defined.ts';
 import { renderRoster } from '../../../../src/ceremony/roster/roster.ts';
-import type { Flavour } from '../../../../src/vault/flavour.ts';
-import { baoBinary, serverVariable } from '../../../support/server.ts';
+import type { ServerName } from '../../../servers.ts';
+import { baoBinary, SERVER, serverVariable } from '../../../support/server.ts';
 import { callPeer, sharedCluster, temporaryFolder } from '../../../support/cluster.ts';
 import { rosterOf } from '../../../support/desk.ts';
 import { at } from '../../../support/http.ts';
@@ -45,8 +45,8 @@ export interface Told {
 }
 
 /** Both for the tests of a file or `describe`, with a folder that has what `separation` needs; all of it is exported. */
-export function twoClusters(south: Flavour = 'openbao') {
-  const clusters = { north: sharedCluster({ peers: 1 }), south: sharedCluster({ peers: 1, flavour: south }) };
+export function twoClusters(north: ServerName = SERVER) {
+  const clusters = { north: sharedCluster({ peers: 1, server: north }), south: sharedCluster({ peers: 1 }) };
   let folder = '';
 
   const run = (args: readonly string[], env?: Readonly<Record<string, string>>) =>

@@ -13,7 +13,7 @@ import { ENTRY, NODES, rule, twoClusters } from './two-clusters.ts';
 
 describeOn('vault')('a node on HashiCorp Vault', () => {
   // Both are exported whole before the tests begin.
-  const both = twoClusters('vault');
+  const both = twoClusters('openbao');
   const { ask, exportBoth, logIn, must, policy, run, told, user } = both;
 
   it('is proved separate from one on OpenBao, on which a server of each kind agrees', async () => {

@@ -7,6 +7,7 @@ import { atOnce } from '../../../../src/core/at-once.ts';
 import type { Method, Session } from '../../../../src/vault/peer.ts';
 import { sharedCluster } from '../../../support/cluster.ts';
 import { at } from '../../../support/http.ts';
+import { itOn } from '../../../support/only-on.ts';
 import { FLAVOUR } from '../../../support/server.ts';
 import { sessionAt } from '../../../support/session.ts';
 import { policy, requestPath } from './random.ts';
@@ -97,7 +98,7 @@ describe('the precedence of policies', () => {
     expect(said['mpc/data/other']).toEqual(['update']);
   });
 
-  it('lets a policy be patched that is there, and by one of its two paths', async () => {
+  itOn('openbao')('lets a policy be patched that is there, and by one of its two paths', async () => {
     await ask('POST', 'sys/policies/acl/patched', { policy: 'path "a" { capabilities = ["read"] }' });
     await ask('POST', 'sys/policies/acl/patcher', { policy: 'path "sys/*" { capabilities = ["patch"] }' });
     const made = await ask('POST', 'auth/token/create', { policies: ['patcher'] });

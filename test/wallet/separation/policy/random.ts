@@ -1,8 +1,18 @@
 import fc from 'fast-check';
+import { FLAVOUR } from '../../../support/server.ts';
 
 const SEGMENTS = ['a', 'b', 'ab', 'abc', '+', '+', 'a+', '+a', 'é', 'data', ''];
 const NAMES = ['a', 'b', 'ab', 'abc', 'abd', 'c', '+', 'a+', '+a', 'é', 'data'];
-const WORDS = ['create', 'read', 'update', 'delete', 'list', 'sudo', 'patch', 'scan'];
+const WORDS = [
+  'create',
+  'read',
+  'update',
+  'delete',
+  'list',
+  'sudo',
+  'patch',
+  ...(FLAVOUR === 'openbao' ? ['scan'] : []),
+];
 
 /** Paths of rules, with every kind of wildcard in every place; none that the server refuses. */
 const rulePath = fc

@@ -1,0 +1,33 @@
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, expect, it, onTestFinished } from 'vitest';
+import { cliVariable, noteFlavour, noteToken, resetServerCli, serverCli } from '../../src/vault/server-cli.ts';
+import { readTracked, trackedFiles } from '../structure/source-tree.ts';
+
+afterEach(() => {
+  resetServerCli({});
+});
+
+it('prefers the server that answered, then the token, then the installed client, then the variables', () => {
+  const folder = mkdtempSync(join(tmpdir(), 'quorate-path-'));
+  onTestFinished(() => {
+    rmSync(folder, { recursive: true });
+  });
+  resetServerCli({ PATH: folder });
+  expect(serverCli()).toBe('bao');
+  resetServerCli({ PATH: folder, VAULT_ADDR: 'https://vault.example' });
+  expect([serverCli(), cliVariable('CACERT')]).toEqual(['vault', 'VAULT_CACERT']);
+  writeFileSync(join(folder, 'bao'), '');
+  expect(serverCli()).toBe('bao');
+  noteToken('hvs.token');
+  expect(serverCli()).toBe('vault');
+  noteFlavour('openbao');
+  expect(serverCli()).toBe('bao');
+});
+
+it('is used by every hint that names a command of the client', () => {
+  const hint =
+    /\b(?:hint|fix|mend):\s*['"`][^\n]*\bbao (?:kv|read|write|list|delete|login|token|auth|lease|policy|secrets|operator)\b/;
+  expect(trackedFiles().filter((path) => /^src\/.*\.ts$/.test(path) && hint.test(readTracked(path)))).toEqual([]);
+});
