@@ -10,11 +10,11 @@ interface ReleasedCommand {
   readonly options: Readonly<Record<string, Pick<OptionSpec, 'short' | 'repeat' | 'choices'> & { value?: boolean }>>;
 }
 
-const released = releasedJson('command-line.json') as {
+interface ReleasedCommandLine {
   readonly commands: Readonly<Record<string, ReleasedCommand>>;
   readonly exits: object;
   readonly errors: object;
-};
+}
 
 const find = (name: string): Entry | undefined =>
   name
@@ -45,7 +45,12 @@ function missing(then: ReleasedCommand, now: Command): string[] {
   return faults;
 }
 
-describe('the command line of the released version', () => {
+describe.each([
+  ['6c484da', 'command-line.json'],
+  ['47e7b612', '47e7b612/command-line.json'],
+])('the command line of %s', (_commit, file) => {
+  const released = releasedJson(file) as ReleasedCommandLine;
+
   it('has commands', () => {
     expect(Object.keys(released.commands).length).toBeGreaterThan(50);
   });

@@ -8,7 +8,7 @@ import { renderYaml } from '../../src/core/documents/document.ts';
 import { readBlob } from '../../src/hsm/kms/messages.ts';
 import type { MadeUpCustodian } from '../../src/rehearsal/custodians.ts';
 import { atThisEnd } from '../support/at-end.ts';
-import { callPeer, temporaryFolder } from '../support/cluster.ts';
+import { callPeer, initialisedCluster, temporaryFolder } from '../support/cluster.ts';
 import { faultsOf } from '../support/completion.ts';
 import { gnupgHome } from '../support/gnupg.ts';
 import { at } from '../support/http.ts';
@@ -184,5 +184,23 @@ describe('exports of the released version', () => {
     };
     expect(exports.map(({ signedBy }) => signedBy)).toEqual(['auditor', 'auditor']);
     expect(breaches).toContainEqual(expect.objectContaining({ code: 'read-threshold' }));
+  });
+});
+
+describe('the access file and the receipt of 47e7b612', () => {
+  it('are set up, and written with the same fields', async () => {
+    const folder = await copyOf('47e7b612/desk');
+    const { cluster, rootToken: token } = await initialisedCluster({ peers: 1 });
+    await callPeer(cluster, 0, 'POST', 'sys/mounts/kv', { token, body: { type: 'kv' } });
+    await callPeer(cluster, 0, 'POST', 'kv/job', { token, body: { word: 'released' } });
+    const there = ['--config', cluster.configFile];
+    const options = { cwd: folder, env: { BAO_TOKEN: token } };
+    const made = await quorateHere(['access', 'setup', 'job.yaml', '--yes', ...there], options);
+    expect(made.status, made.stderr).toBe(0);
+    const args = ['exec', ...there, '--kv', 'kv/job#word=WORD', '--receipt', 'now.json', '--', 'true'];
+    const ended = await startQuorate(args, options).ended;
+    expect(ended.status, ended.stderr).toBe(0);
+    const then = { ...(releasedJson('47e7b612/desk/receipt.json') as object), ended: expect.any(String) as string };
+    expect(JSON.parse(await readFile(join(folder, 'now.json'), 'utf8'))).toMatchObject(then);
   });
 });
