@@ -12,12 +12,13 @@ title: prod-eu moves to its HSM
 cluster: prod-eu                  # from quorate.yaml, which also names the roster
 
 from: shamir                      # as quorate status tells it
-to: quorate-kms                   # as the new seal stanza is called; pkcs11 before OpenBao 2.7
+to: quorate-kms                   # as the new seal stanza is called: also transit, awskms, pkcs11 and others
 # Printed when it is wanted, so that nobody types it from memory. No PIN, key or token in it: name a file or a variable.
 stanza: |
   # all that `quorate hsm config` prints, with the stanza of the plugin
   seal "quorate-kms" {
   }
+# try-seal: { token-file: seal.token }   # for to: transit. quorate has the new seal encrypt and decrypt beforehand
 # old-stanza: |                   # where the present seal has one; it stays for a while, with disabled = "true"
 
 administrator:
