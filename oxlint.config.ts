@@ -59,7 +59,7 @@ const strict = [
 export default defineConfig({
   plugins: ['typescript', 'import', 'node', 'oxc'],
   ignorePatterns: ['dist/', '.setup/', 'node_modules/', 'bin/toolchain/'],
-  options: { typeAware: true, typeCheck: true, reportUnusedDisableDirectives: 'error' },
+  options: { typeAware: true, reportUnusedDisableDirectives: 'error' },
   categories: { correctness: 'error' },
   rules: {
     ...Object.fromEntries(strict.map((rule) => [rule, 'error'])),

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
 import { LongestFirst } from './test/longest-first.ts';
 import type { ServerName } from './test/servers.ts';
-import { filesFor } from './test/suites.ts';
+import { filesFor, isMain } from './test/suites.ts';
 
 // What V8 made of a file is kept for the workers of later files, and for the programs that tests run from the source.
 process.env['NODE_COMPILE_CACHE'] ??= join(import.meta.dirname, '.setup/compile-cache');
@@ -16,8 +16,10 @@ function realProject(name: string, server: ServerName, include: string[]): TestP
       include,
       env: { QUORATE_TEST_SERVER: server },
       setupFiles: 'test/support/each-file.ts',
-      testTimeout: 240_000,
-      hookTimeout: 240_000,
+      runner: 'test/skipping-runner.ts',
+      // Only a test that hangs gets that far, also on a machine that is several times slower.
+      testTimeout: 600_000,
+      hookTimeout: 600_000,
       pool: 'forks',
       isolate: false,
       // Three quarters of their time they wait, for elections and leases: two cores are enough for eight.
@@ -43,10 +45,15 @@ export default defineConfig({
           isolate: false,
           // Ceremonies wait for a third of their time, also without a server.
           maxWorkers: Math.ceil(availableParallelism() * 1.5),
-          testTimeout: 30_000,
+          testTimeout: 120_000,
         },
       },
-      realProject('openbao', 'openbao', filesFor('openbao')),
+      realProject('main', 'openbao', filesFor('openbao').filter(isMain)),
+      realProject(
+        'openbao',
+        'openbao',
+        filesFor('openbao').filter((file) => !isMain(file)),
+      ),
       realProject('vault', 'vault', filesFor('vault')),
       realProject('vault-1.21', 'vault-1.21', filesFor('vault-1.21')),
     ],

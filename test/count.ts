@@ -45,6 +45,17 @@ for (const file of readdirSync(folder).filter((name) => name.endsWith('.status')
 for (const file of existsSync(join(folder, 'told')) ? readdirSync(join(folder, 'told')) : []) {
   console.log(`\nWhat the servers of ${file} said last:\n${read(join('told', file)).slice(-MOST_TOLD)}`);
 }
+const missing = existsSync(join(folder, 'missing')) ? readdirSync(join(folder, 'missing')) : [];
+const reasons = Map.groupBy(
+  missing.flatMap((file) => read(join('missing', file)).split('\n')),
+  (reason) => reason,
+);
+if (reasons.size > 0) console.log('\nTests were skipped for want of:');
+for (const [reason, { length }] of reasons) {
+  console.log(`  ${reason} (${length} test ${length === 1 ? 'file' : 'files'})`);
+  // CI must not pass without having run them.
+  if (process.env['QUORATE_TEST_STRICT'] === '1') fail(`missing: ${reason}`);
+}
 if (red.length > 0) console.log(`\nFailed:\n  ${red.join('\n  ')}`);
 const skipped = sum.skipped === 0 ? '' : `, ${sum.skipped} skipped`;
 console.log(`\n${sum.passed} passed, ${sum.failed} failed${skipped}`);

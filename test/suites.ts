@@ -31,3 +31,8 @@ export function filesFor(server: ServerName): string[] {
     return servers.includes(server) || (server === 'openbao' && servers.length === 0);
   });
 }
+
+/** The real tests of `npm test`: the main path of each job, on OpenBao, SoftHSM2 and PostgreSQL. */
+const MAIN = ['ceremony/kinds/init'].map((name) => `test/${name}.real.test.ts`);
+
+export const isMain = (file: string): boolean => MAIN.includes(file);

@@ -15,6 +15,7 @@ const { values } = parseArgs({
   options: {
     only: { type: 'string', multiple: true },
     runs: { type: 'string' },
+    help: { type: 'boolean' },
     format: { type: 'string', default: 'table' },
   },
 });
@@ -25,6 +26,11 @@ for (const file of readdirSync(folder).sort()) {
   benchmarks.push(((await import(join(folder, file))) as { benchmark: Benchmark }).benchmark);
 }
 const names = benchmarks.map(({ name }) => name);
+if (values.help === true) {
+  console.log('npm run bench [-- [--only CASE]... [--runs N] [--format table|json]]\n\nCases:');
+  for (const name of names) console.log(`  ${name}`);
+  process.exit();
+}
 const unknown = values.only?.filter((name) => !names.includes(name)) ?? [];
 if (unknown.length > 0) throw new Error(`no case ${unknown.join(', ')}; there are ${names.join(', ')}`);
 

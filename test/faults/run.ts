@@ -1,3 +1,4 @@
+import './server-option.ts';
 import { randomBytes } from 'node:crypto';
 import { parseArgs } from 'node:util';
 import { endAll } from '../support/at-end.ts';
@@ -7,9 +8,7 @@ import { cellJobs, killJobs, KILLS, playAll, tearJobs } from './play.ts';
 import { failed, lineOf, rowsOf, tableOf, waysOf } from './report.ts';
 
 /*
- * npm run faults -- [--trials N] [--seed S] [--only CELLS] [--kills K] [--lanes L] [--format table|json]
- *
- * On OpenBao; with QUORATE_TEST_SERVER=vault, on Vault 2.
+ * npm run faults -- [--server openbao|vault] [--trials N] [--seed S] [--only CELLS] [--kills K] [--lanes L] [--format table|json]
  *
  * Plays every ceremony against every fault on real clusters, N times, and K kills of the server in the call that makes
  * a rotation take effect. CELLS are kinds, faults, or KIND/FAULT, with commas between them; with `--only kills` there
@@ -20,6 +19,7 @@ import { failed, lineOf, rowsOf, tableOf, waysOf } from './report.ts';
 
 const { values } = parseArgs({
   options: {
+    server: { type: 'string' },
     trials: { type: 'string', default: '1' },
     seed: { type: 'string', default: randomBytes(4).toString('hex') },
     only: { type: 'string' },

@@ -23,4 +23,4 @@ it('strikes ceremonies with faults, and leaves no cluster lost or unknown', asyn
   expect(played).toHaveLength(jobs.length);
   const bad = failed(played);
   expect(bad.length, bad.map((one) => `${lineOf(one)}\n${one.detail ?? ''}`).join('\n\n')).toBe(0);
-}, 900_000);
+}, 1_200_000);

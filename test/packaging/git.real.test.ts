@@ -84,5 +84,5 @@ describe('from its repository, without a compiler', () => {
     const tarball = join(folder, `quorate-${version}.tgz`);
     const { stdout } = await run('npx', ['--yes', `file:${tarball}`, 'rehearse'], { env, cwd: folder });
     expect(stdout).toMatch(/REHEARSAL completed .*\n[^]*verified +yes/);
-  });
+  }, 1_200_000);
 });

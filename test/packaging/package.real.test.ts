@@ -17,7 +17,7 @@ const run = promisify(execFile);
 const ROOT = join(import.meta.dirname, '../..');
 const NODES = join(ROOT, '.setup/nodes/node_modules');
 
-/** By label; bin/setup --tests installs those that are not the one running this. */
+/** By label; bin/setup --extended installs those that are not the one running this. */
 const nodes: Readonly<Record<string, string>> = {
   'the oldest Node': join(NODES, 'node-22/bin/node'),
   'the Node of the checkout': process.execPath,

@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url';
 const INSTALLED = fileURLToPath(new URL('../../.setup/forge/', import.meta.url));
 
 /**
- * A program that `bin/setup --tests` installed from conda-forge, by the file of test/forge that lists it; undefined where
+ * A program that `bin/setup --extended` installed from conda-forge, by the file of test/forge that lists it; undefined where
  * there was no micromamba: for `describe.skipIf`.
  */
 export function forged(list: string, program: string): string | undefined {

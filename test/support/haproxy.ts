@@ -24,7 +24,7 @@ export interface TestHaproxy {
 
 /** Starts HAProxy with the text of a `haproxy.cfg`, but for the places that Debian's package has. */
 export async function startHaproxy(config: string): Promise<TestHaproxy> {
-  if (!existsSync(PROGRAM)) throw new Error(`there is no ${PROGRAM}: sh bin/setup --tests installs it`);
+  if (!existsSync(PROGRAM)) throw new Error(`there is no ${PROGRAM}: sh bin/setup --extended installs it`);
   const folder = await mkdtemp(join(tmpdir(), 'qha-'));
   atThisEnd(() => rm(folder, { recursive: true, force: true }));
   const socket = join(folder, 'admin.sock');

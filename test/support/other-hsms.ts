@@ -12,7 +12,7 @@ import { waitUntil } from './wait.ts';
 
 /*
  * PKCS#11 implementations that are not SoftHSM, each with its state, its daemon and its sockets in a folder of the test.
- * What a machine has of them comes with bin/setup --tests.
+ * What a machine has of them comes with bin/setup --extended.
  */
 
 /** One that runs. */

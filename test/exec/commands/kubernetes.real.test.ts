@@ -61,7 +61,7 @@ describe.skipIf(server === '' || etcd === '')(`exec --kubernetes on ${SERVER}`, 
     await asRoot('PUT', 'sys/policies/acl/more', { policy });
     const entity = `identity/entity/id/${String(at(login.body, 'auth', 'entity_id'))}`;
     await asRoot('POST', entity, { policies: ['more', 'quorate-access.build'] });
-  }, 120_000);
+  });
 
   let number = 0;
   /** Starts a program that has copied its kubeconfig, and waits until a file is removed, at the latest with its folder. */
@@ -134,7 +134,7 @@ describe.skipIf(server === '' || etcd === '')(`exec --kubernetes on ${SERVER}`, 
     await unsealPeer(live, 0);
     expect(await stop()).toMatchObject({ proved: true });
     expect(await made()).toEqual([]);
-  }, 60_000);
+  });
 
   it('has the account removed soon after quorate is killed', async () => {
     const { running } = await start(['reader,namespace=apps', '--token-ttl', '5s']);

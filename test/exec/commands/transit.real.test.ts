@@ -42,7 +42,7 @@ describe(`exec --transit on ${SERVER}`, () => {
       policies: ['more'],
     });
     expect((await bench.from(HERE, 'sys/mounts', undefined, job)).status).toBe(200);
-  }, 60_000);
+  });
 
   const environment = async (): Promise<Readonly<Record<string, string>>> => {
     const { cluster } = (await shared()).live;
@@ -151,7 +151,7 @@ describe(`exec --transit on ${SERVER}`, () => {
     await unsealPeer(live, 0);
     const ended = await running;
     expect([ended.status, ended.stdout], ended.stderr).toEqual([0, expect.stringMatching(/^vault:v1:/)]);
-  }, 60_000);
+  });
 
   it('leaves a login that ends by itself when quorate is killed', async () => {
     const { folder } = await shared();

@@ -45,7 +45,7 @@ async function rehearse(text: string, ...args: readonly string[]): Promise<Rehea
 
 const OTHER_KINDS = kindSummaries().flatMap(({ name }) => (name === 'init' ? [] : [name]));
 
-describe('a rehearsal', { concurrent: true, timeout: 480_000 }, () => {
+describe('a rehearsal', { concurrent: true }, () => {
   it.each(OTHER_KINDS)('runs the template of %s to its end', async (kind) => {
     const rehearsal = await rehearse((await readTemplate(kind)).text);
     expect(rehearsal).toMatchObject({ server: FLAVOUR, ceremony: kind, verified: true });
@@ -67,7 +67,7 @@ it('migrates back from a seal that it does not have, and keeps and stops its sta
   const stopped = await quorate(['rehearse', '--stop', directory], { cwd: folder, env });
   expect([stopped.status, stopped.stdout]).toEqual([0, expect.stringContaining('key-service; deleted the folder')]);
   await waitUntil('nothing of it runs', () => processesNaming(`${directory}/`).length === 0);
-}, 480_000);
+});
 
 itOn('vault')("writes nothing into the audit log that a script names, which may be the real cluster's", async () => {
   const real = await temporaryFolder();

@@ -35,7 +35,7 @@ function alertsAt(port: number): Promise<unknown[]> {
 
 describe('quorate watch and an Alertmanager', () => {
   it('tells it of what goes on, however late it comes, and of what is over', async () => {
-    if (!existsSync(PROGRAM)) throw new Error(`there is no ${PROGRAM}: sh bin/setup --tests installs it`);
+    if (!existsSync(PROGRAM)) throw new Error(`there is no ${PROGRAM}: sh bin/setup --extended installs it`);
     const folder = await temporaryFolder();
     const [port = 0] = await freePorts(1);
     const log = join(folder, 'audit.log');
