@@ -40,6 +40,7 @@ const MOST_PATHS = 200;
  * @throws QuorateError `server-error` when the server takes something not that an export has.
  */
 export async function compareWithServer(session: Session, questions: readonly Question[]): Promise<Comparison> {
+  const { flavour } = await session.peer.sealStatus();
   const loaded = new Map<string, Promise<string>>();
   const namespaces = new Map<string, Promise<void>>();
   const clusters = new Map<World, string>();
@@ -102,7 +103,7 @@ export async function compareWithServer(session: Session, questions: readonly Qu
       const data = payloadOf({ body: await must(home, 'sys/capabilities', body) });
       for (const path of some) {
         const theirs = textsOf(data, path.slice(place.length)).sort();
-        const ours = withoutEnterprise(capabilitiesOf(acl.at(path, true)));
+        const ours = withoutEnterprise(capabilitiesOf(acl.forListing(path, flavour)));
         if (theirs.join() === ours.join()) continue;
         found.push({ cluster: world.export.cluster, policies: keys.map(nameOf), path, ours, theirs });
       }

@@ -15,6 +15,7 @@ import { sharedCluster } from '../../support/cluster.ts';
 import { at } from '../../support/http.ts';
 import { itOn } from '../../support/only-on.ts';
 import { PASSWORD, passwordFor } from '../../support/password.ts';
+import { FLAVOUR } from '../../support/server.ts';
 import { sessionAt } from '../../support/session.ts';
 import { type Change, BREAKING, HARMLESS_CHANGES } from './changes.ts';
 import { ENTRY, MadeUpCluster, madeUpWorld, random, rule } from './made-up.ts';
@@ -43,7 +44,7 @@ function foretold(exported: SeparationExport, start: string, paths: readonly str
       const [credential] = roleLogins(world, evaluator, role).own;
       const rules = credential === undefined ? [] : filledRules(world, credential).flatMap((one) => one.rules);
       const acl = new Acl(rules.filter((rule) => rule !== undefined));
-      return [`${role.mount}${role.name}`, paths.map((path) => String(capabilitiesOf(acl.at(path, true))))];
+      return [`${role.mount}${role.name}`, paths.map((path) => String(capabilitiesOf(acl.forListing(path, FLAVOUR))))];
     }),
   );
 }

@@ -1,3 +1,4 @@
+import type { Flavour } from '../../../vault/flavour.ts';
 import { CAN, type Parameters, type PolicyRule } from './parse.ts';
 
 /** A rule in the place where it holds: its path starts with its namespace's. */
@@ -68,18 +69,20 @@ export class Acl {
     this.#segments = [...segments.values()];
   }
 
+  /** The permissions at `path` (from the root, without `/v1/`); undefined where no rule matches. */
+  at(path: string): Permissions | undefined {
+    return this.#exact.get(path) ?? this.#inexact(path);
+  }
+
   /**
-   * What holds at `path` (from the root, without `/v1/`); undefined where no rule does. For a list or a scan
-   * (`listing`) the path without its last slash counts too, as with `sys/capabilities`.
+   * The same for a list or a scan, as `sys/capabilities` reports them: the path without its last slash counts too. Among
+   * the rules with wildcards, Vault tries that path first and OpenBao last.
    */
-  at(path: string, listing = false): Permissions | undefined {
-    const trimmed = listing && path.endsWith('/') ? path.slice(0, -1) : undefined;
-    return (
-      this.#exact.get(path) ??
-      (trimmed === undefined ? undefined : this.#exact.get(trimmed)) ??
-      this.#inexact(path) ??
-      (trimmed === undefined ? undefined : this.#inexact(trimmed))
-    );
+  forListing(path: string, flavour: Flavour): Permissions | undefined {
+    if (!path.endsWith('/')) return this.at(path);
+    const trimmed = path.slice(0, -1);
+    const [first, second] = flavour === 'vault' ? [trimmed, path] : [path, trimmed];
+    return this.#exact.get(path) ?? this.#exact.get(trimmed) ?? this.#inexact(first) ?? this.#inexact(second);
   }
 
   #inexact(path: string): Permissions | undefined {

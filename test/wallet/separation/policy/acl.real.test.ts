@@ -1,3 +1,4 @@
+// Servers: openbao, vault, vault-1.21
 import fc from 'fast-check';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { Acl, capabilitiesOf } from '../../../../src/wallet/separation/policy/acl.ts';
@@ -45,7 +46,7 @@ function weSay(texts: readonly string[], paths: readonly string[], namespace = '
     return parsePolicy(text, name).map((rule) => ({ ...rule, policy: name, namespace }));
   });
   const acl = new Acl(rules);
-  return Object.fromEntries(paths.map((path) => [path, capabilitiesOf(acl.at(namespace + path, true))]));
+  return Object.fromEntries(paths.map((path) => [path, capabilitiesOf(acl.forListing(namespace + path, FLAVOUR))]));
 }
 
 describe('the precedence of policies', () => {
@@ -153,7 +154,9 @@ describe('the precedence of policies', () => {
       return filled === undefined ? [] : [filled];
     });
     const acl = new Acl(rules);
-    expect(Object.fromEntries(paths.map((path) => [path, capabilitiesOf(acl.at(path, true))]))).toEqual(said);
+    expect(Object.fromEntries(paths.map((path) => [path, capabilitiesOf(acl.forListing(path, FLAVOUR))]))).toEqual(
+      said,
+    );
     expect(Object.values(said).filter((words) => String(words) === 'read')).toHaveLength(6);
   });
 });
