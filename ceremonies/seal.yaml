@@ -1,5 +1,6 @@
 # Seals every peer: nobody can read anything until custodians unseal again. First enough custodians show that they
 # can: each gives their share at this machine, where the roster proves it. Nothing of it is sent anywhere.
+# HashiCorp Vault cannot seal a standby: somebody must be able to restart or stop the last ones by hand.
 #   quorate ceremony check THIS --live
 #   quorate ceremony run THIS
 ceremony: seal

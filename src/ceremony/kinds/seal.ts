@@ -55,7 +55,7 @@ export const seal: Kind<SealScript> = {
 function byHandNotice(count: number): readonly Finding[] {
   if (count === 0) return [];
   const servers = counted(count, 'server', 'servers');
-  const text = `Vault seals only the active node, and the last standby is never elected. ${servers} must be stopped or restarted by hand; the ceremony says which.`;
+  const text = `Vault seals only the active node, which needs a majority. Expect to stop or restart ${servers} by hand; the ceremony says which.`;
   return [notice('by-hand', text)];
 }
 

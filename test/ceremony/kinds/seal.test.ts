@@ -44,6 +44,16 @@ describe('a seal', () => {
     expect(sealed()).toBe(3);
   });
 
+  it('seals a peer that answers with an error when it is asked for the active node', async () => {
+    const peers = servers.peers.map((peer, index) => ({
+      ...peer,
+      leader: (): ReturnType<typeof peer.leader> =>
+        index === 2 ? Promise.reject(new QuorateError('server-error', 'in an election')) : peer.leader(),
+    }));
+    await (await prepare({ peers })).start();
+    expect(sealed()).toBe(3);
+  });
+
   it('seals nothing without a roster', async () => {
     expect(await codeOf((await prepare({ setting: {} })).start())).toBe('roster-invalid');
     expect(sealed()).toBe(0);

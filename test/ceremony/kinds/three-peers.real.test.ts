@@ -226,12 +226,8 @@ describe('a seal of three peers', () => {
     const proxy = await startCuttingProxy(live.cluster);
     const ceremony = await prepare({ script: SEAL, peers: peersOf(live.cluster, proxy), people: { act: restart } });
     const { folder, signers } = await ceremony.start();
-    // The last standby of Vault is restarted by hand, which is said before anything is sealed.
-    const byHand = (await eventsOf(folder)).flatMap((one) => {
-      const text = one.event === 'note' ? one.text : one.event === 'people' ? one.say : '';
-      return text.includes('by hand') ? [one.event] : [];
-    });
-    expect(byHand).toEqual(FLAVOUR === 'vault' ? ['note', 'people'] : []);
+    // Whether the last standby of Vault has to be restarted depends on its election. It is announced in any case.
+    expect((await notesOf(folder)).some((text) => text.includes('by hand'))).toBe(FLAVOUR === 'vault');
     expect(signers).toHaveLength(2);
     expect(await standings(live)).toEqual([SEALED, SEALED, SEALED]);
     expect(await faultsOf(folder)).toEqual([]);
@@ -247,16 +243,28 @@ describe('a seal of three peers', () => {
     await (await prepare({ script: { ceremony: 'rotate-keyring' } })).start();
   });
 
-  itOn('vault')('names the standby that stays unsealed where nobody is at a terminal', async () => {
-    await waitForVoters(live);
-    const act = (): Promise<never> => Promise.reject(new QuorateError('terminal-needed', 'in a test'));
-    const ceremony = await prepare({ script: SEAL, people: { act } });
-    await expect(ceremony.start()).rejects.toMatchObject({
-      code: 'not-ready',
-      message: expect.stringMatching(/^not sealed: peer-\d \(500/) as string,
-    });
-    await unsealAll(live);
-  });
+  itOn('vault')(
+    'has a standby without a majority restarted by hand, or names it where nobody is at a terminal',
+    async () => {
+      await waitForVoters(live);
+      for (const index of [1, 2]) {
+        await live.cluster.kill(index);
+        await live.cluster.start(index);
+      }
+      await waitUntil('peer-1 is a standby', async () => (await leaderIndex(live.cluster)) === undefined);
+      const act = (): Promise<never> => Promise.reject(new QuorateError('terminal-needed', 'in a test'));
+      const unattended = await prepare({ script: SEAL, people: { act } });
+      await expect(unattended.start()).rejects.toMatchObject({
+        code: 'not-ready',
+        message: expect.stringMatching(/^not sealed: peer-1 /) as string,
+      });
+      const { folder } = await (await prepare({ script: SEAL, people: { act: restart } })).start();
+      const asked = (await eventsOf(folder)).flatMap((one) => (one.event === 'people' ? [one.say] : []));
+      expect(asked).toEqual([expect.stringMatching(/^Restart the server of peer-1, by hand/)]);
+      expect(await standings(live)).toEqual([SEALED, SEALED, SEALED]);
+      await unsealAll(live);
+    },
+  );
 
   it('waits for the next leader where the last one has just died, which does not stop it', async () => {
     await waitForVoters(live);

@@ -3,7 +3,7 @@ import { assertFault, isQuorateError, QuorateError } from '../../../core/errors.
 import type { Peer, Session } from '../../../vault/peer.ts';
 import { askUntil } from '../../by-hand.ts';
 import type { Run } from '../../kind.ts';
-import { isOpen, type PeerSurvey, surveyCluster, surveyPeer } from '../../survey.ts';
+import { isOpen, type PeerSurvey, sealOf, surveyCluster, surveyPeer } from '../../survey.ts';
 
 /** Vault seals only the active node, so an election follows each. With Raft's default timing one takes up to 10 s. */
 const ELECTION_MS = 30_000;
@@ -19,7 +19,7 @@ const ANSWERS_WITHIN = 10_000;
 /** Logins on all peers, made while a leader is there that can make them. */
 export async function openSessions(run: Run): Promise<ReadonlyMap<Peer, Session>> {
   const sessions = new Map<Peer, Session>();
-  for (const { peer } of (await surveyCluster(run)).filter(isOpen)) {
+  for (const { peer } of (await surveySeals(run)).filter(isOpen)) {
     try {
       sessions.set(peer, await run.login(peer));
     } catch (error) {
@@ -39,7 +39,7 @@ export async function sealAll(run: Run, sessions: ReadonlyMap<Peer, Session>): P
   let [openBefore, sealedOneAt] = [Infinity, Date.now()];
   const why = new Map<string, string>();
   for (;;) {
-    const surveys = await surveyCluster(run, ANSWERS_WITHIN);
+    const surveys = await surveySeals(run);
     const open = surveys.filter(isOpen);
     const standbysFirst = open.toSorted((a, b) => Number(a.state === 'active') - Number(b.state === 'active'));
     for (const { peer } of standbysFirst) {
@@ -47,7 +47,7 @@ export async function sealAll(run: Run, sessions: ReadonlyMap<Peer, Session>): P
       const refusal = session === undefined ? 'no login there' : await sealPeer(run, session);
       if (refusal !== undefined) why.set(peer.name, refusal);
     }
-    const after = await surveyCluster(run, ANSWERS_WITHIN);
+    const after = await surveySeals(run);
     const left = after.filter(isOpen);
     if (left.length === 0) {
       await recordPeers(
@@ -73,6 +73,18 @@ export async function sealAll(run: Run, sessions: ReadonlyMap<Peer, Session>): P
     }
     await sleep(POLL, undefined, { signal: run.signal });
   }
+}
+
+/** During an election a peer may answer its health or its leader with an error. Its seal status still tells that it is unsealed. */
+async function surveySeals(run: Run): Promise<readonly PeerSurvey[]> {
+  const surveys = await surveyCluster(run, ANSWERS_WITHIN);
+  return Promise.all(
+    surveys.map(async (survey): Promise<PeerSurvey> => {
+      if (survey.fault?.code !== 'server-error') return survey;
+      const seal = await sealOf(survey.peer, { signal: run.signal, timeout: ANSWERS_WITHIN });
+      return seal === undefined ? survey : { peer: survey.peer, seal, state: seal.sealed ? 'sealed' : 'standby' };
+    }),
+  );
 }
 
 /** How many peers no call can seal: on Vault with Raft, the standbys that are left when the majority is sealed. */
