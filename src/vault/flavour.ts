@@ -69,7 +69,7 @@ type Answer = Readonly<Record<string, unknown>>;
  */
 export function identifyServer(sealStatus: Answer, health?: Answer): Server | undefined {
   const version = new Fields(sealStatus).label('version') ?? '';
-  if (typeof sealStatus['commit_date'] === 'string') return openbao(version);
+  if ('commit_date' in sealStatus) return openbao(version);
   const vault: Server = { flavour: 'vault', version, hasNamespaces: /\+(?:ent|prem)/.test(version) };
   if (version.startsWith('1.') || version.startsWith('0.')) return vault;
   if (!isRecord(health)) return undefined;

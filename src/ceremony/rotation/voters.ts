@@ -25,7 +25,7 @@ const server = v.object({
 const autopilot = v.object({
   healthy: v.boolean(),
   failure_tolerance: v.number(),
-  leader: v.optional(v.string(), ''),
+  leader: v.fallback(v.optional(v.string(), ''), ''),
   servers: v.record(v.string(), server),
 });
 

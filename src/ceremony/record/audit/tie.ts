@@ -63,7 +63,7 @@ function match(ceremony: RecordedCeremony, logged: readonly LoggedCall[]): Reado
     const certain = likely.find(isOwn);
     // Also where a server has told one: its device may be another than that of then.
     const unknown = (call: LoggedCall): boolean =>
-      call.opaque ? ceremony.loggedByReply.get(text)?.hashed !== true : unhashed;
+      call.opaque ? !ceremony.predatesVault2 && ceremony.loggedByReply.get(text)?.hashed !== true : unhashed;
     const guess = likely.find((call) => unknown(call) && isNear(call, recorded.after, recorded.at));
     const call = certain ?? guess;
     if (call === undefined) {
