@@ -286,8 +286,10 @@ it('would notice a secret in any form', async () => {
   }
   expect(findLeak('error  share-unknown: that is not a share of prod', needles)).toBeUndefined();
   const watch = watchArguments(needles);
-  const child = spawn('cat', ['-', token], { stdio: ['pipe', 'ignore', 'ignore'] });
-  await once(child, 'spawn');
+  const child = spawn('cat', ['-', token], { stdio: ['pipe', 'pipe', 'ignore'] });
+  // The kernel shows the arguments a moment after the spawn: an echo proves that the program runs.
+  child.stdin.write('\n');
+  await once(child.stdout, 'data');
   expect(watch.stop()).toBeDefined();
   child.stdin.end();
 });

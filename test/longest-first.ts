@@ -2,11 +2,13 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node';
 
 /** The files whose tests take longest, as short as their text may be, in this order. */
 const LONG = [
+  /informational-fields/,
   /test\/faults\//,
+  /rehearsal\/commands\/kinds/,
   /migrate-seal/,
   /rotation\/(?:rotation|faults)\./,
   /init\/(?:init|faults)\./,
-  /rotate-root-key-auto/,
+  /kinds\/rotate-root-key/,
   /packaging\/git/,
   /kinds\/root-token\./,
   /commands\/rehearse/,

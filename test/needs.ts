@@ -1,4 +1,4 @@
-import { existsSync, globSync } from 'node:fs';
+import { existsSync, globSync, mkdirSync, writeFileSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { INSTALLED, type ServerName } from './servers.ts';
 
@@ -35,7 +35,11 @@ type Need = keyof typeof NEEDS;
 
 /** The further needs of test files, by their paths. */
 const BY_PATH: readonly (readonly [RegExp, ...Need[]])[] = [
-  [/^test\/(?:ceremony|rehearsal|scenarios|faults|released|core\/(?:programs|openpgp))\/|separation/, 'gnupg', 'ssh'],
+  [
+    /^test\/(?:ceremony|rehearsal|scenarios|faults|released|exec|core\/(?:programs|openpgp))\/|separation/,
+    'gnupg',
+    'ssh',
+  ],
   [/^test\/(?:hsm|released)\/|^test\/rehearsal\/(?:seal|commands\/rehearse)\./, 'softhsm', 'addon'],
   [/^test\/(?:database|action)\//, 'postgresql'],
 ];
@@ -44,4 +48,11 @@ const BY_PATH: readonly (readonly [RegExp, ...Need[]])[] = [
 export function missingFor(file: string, server: ServerName | undefined): readonly string[] {
   const needs = [server ?? [], ...BY_PATH.flatMap(([path, ...more]) => (path.test(file) ? more : []))].flat();
   return needs.flatMap((need) => (NEEDS[need][0]() ? [] : [NEEDS[need][1]]));
+}
+
+/** Leaves the reasons for which tests of a file were skipped for count.ts, which prints them. */
+export function noteMissing(file: string, server: ServerName, reasons: readonly string[]): void {
+  const folder = join(ROOT, '.setup/results/missing');
+  mkdirSync(folder, { recursive: true });
+  writeFileSync(join(folder, `${server} ${file.replaceAll('/', ' ')}`), reasons.join('\n'));
 }

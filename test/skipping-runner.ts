@@ -1,7 +1,5 @@
-import { mkdirSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { type RunnerTask, type RunnerTestFile, TestRunner } from 'vitest';
-import { missingFor } from './needs.ts';
+import { missingFor, noteMissing } from './needs.ts';
 import { serversOf } from './suites.ts';
 import { SERVER } from './support/server.ts';
 
@@ -10,17 +8,18 @@ function skip(task: RunnerTask): void {
   if ('tasks' in task) task.tasks.forEach(skip);
 }
 
-/** Skips the files for which a program is missing, before their hooks start anything, and leaves the reason for count.ts. */
+/** Skips the files for which a program is missing, before their hooks start anything. */
 // oxlint-disable-next-line import/no-default-export -- vitest loads a runner by its default export
 export default class SkippingRunner extends TestRunner {
   onCollected(files: readonly RunnerTestFile[]): void {
     for (const file of files) {
-      const missing = missingFor(file.name, serversOf(file.name).length === 0 ? undefined : SERVER);
+      const usesServer = serversOf(file.name).length > 0;
+      // support/server.ts refuses such a file a server: it would run on OpenBao and never on Vault.
+      process.env['QUORATE_TEST_SERVERLESS'] = usesServer ? '' : file.name;
+      const missing = missingFor(file.name, usesServer ? SERVER : undefined);
       if (missing.length === 0) continue;
       skip(file);
-      const folder = join(import.meta.dirname, '../.setup/results/missing');
-      mkdirSync(folder, { recursive: true });
-      writeFileSync(join(folder, `${SERVER} ${file.name.replaceAll('/', ' ')}`), missing.join('\n'));
+      noteMissing(file.name, SERVER, missing);
     }
   }
 }

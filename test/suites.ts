@@ -33,6 +33,34 @@ export function filesFor(server: ServerName): string[] {
 }
 
 /** The real tests of `npm test`: the main path of each job, on OpenBao, SoftHSM2 and PostgreSQL. */
-const MAIN = ['ceremony/kinds/init'].map((name) => `test/${name}.real.test.ts`);
+export const MAIN = [
+  'rehearsal/commands/rehearse',
+  'ceremony/kinds/init',
+  'ceremony/commands/unseal',
+  'ceremony/commands/drill-terminal',
+  'ceremony/commands/ceremony/apart',
+  'ceremony/kinds/rotate-keyring',
+  'ceremony/kinds/rotate-recovery-key',
+  'ceremony/kinds/rotate-root-key',
+  'ceremony/kinds/recover',
+  'ceremony/kinds/migrate-seal/transit',
+  'ceremony/root-generation/tokens',
+  'ceremony/lock',
+  'ceremony/record/sign',
+  'ceremony/record/audit/servers',
+  'hsm/keys',
+  'hsm/commands/rotate',
+  'access/commands/setup',
+  'exec/commands/exec',
+  'secrets/commands/rotate',
+  'database/setup/engines/postgresql',
+  'database/commands/exec',
+  'wallet/commands/shares/setup',
+  'wallet/commands/node/boot',
+  'wallet/commands/separation/separation',
+  'watch/commands/once',
+  'watch/commands/ceremonies',
+  'vault/login/login',
+].map((name) => `test/${name}.real.test.ts`);
 
 export const isMain = (file: string): boolean => MAIN.includes(file);

@@ -54,6 +54,37 @@ describe('the stanza of a script that migrates a seal', () => {
   });
 });
 
+describe('try-seal in a script that migrates a seal', () => {
+  const stanza =
+    'seal "transit" {\n  address = "https://keys.internal"\n  mount_path = "transit"\n  key_name = "prod"\n}';
+  const load = (changes: object): Promise<unknown> => {
+    const script = {
+      ceremony: 'migrate-seal',
+      title: 'A test',
+      cluster: 'test',
+      from: 'shamir',
+      to: 'transit',
+      stanza,
+    };
+    return loadScript(renderYaml({ ...script, 'try-seal': { 'token-file': 'seal.token' }, ...changes }), 'script.yaml');
+  };
+
+  it('is accepted for a transit seal whose stanza names the key', async () => {
+    await expect(load({})).resolves.toBeDefined();
+  });
+
+  it.each([
+    [{ to: 'awskms', stanza: 'seal "awskms" {\n}' }, 'only a transit seal can be tried'],
+    [{ stanza: stanza.replace('key_name', 'name') }, 'the stanza must set key_name'],
+    [{ stanza: undefined }, 'the stanza must set address'],
+  ])('is refused where it could try nothing: %j', async (changes, fault) => {
+    await expect(load(changes)).rejects.toMatchObject({
+      code: 'document-invalid',
+      faults: [{ message: expect.stringContaining(fault) as unknown }],
+    });
+  });
+});
+
 describe('exampleKeys', () => {
   it.each(['init', 'rotate-root-key', 'rotate-recovery-key', 'migrate-seal'])(
     'names everybody whose SSH key is still that of the template %s',

@@ -1,3 +1,4 @@
+// Servers: none
 import { beforeAll, expect, it } from 'vitest';
 import { readGrants } from '../../src/database/mysql-accounts.ts';
 import { openSecondAdmin } from '../../src/database/root/second-admin.ts';

@@ -1,3 +1,4 @@
+// Servers: none
 import { beforeAll, describe, expect, it } from 'vitest';
 import { connect, isInstalled, type Seen } from './connect.ts';
 import { type Program, PROGRAMS, type SqlEngine } from './programs.ts';

@@ -1,3 +1,4 @@
+// Servers: none
 import { utimes, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createServer as createTls } from 'node:tls';

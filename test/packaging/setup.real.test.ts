@@ -26,7 +26,7 @@ beforeEach(async () => {
     await cp(join(ROOT, part), join(checkout, part), { recursive: true });
   }
   const tools = ['sh', 'cat', 'sha256sum', 'cut', 'dirname', 'mkdir', 'rm', 'mv', 'cp', 'id', 'sort', 'tr', 'uname'];
-  for (const tool of [...tools, 'readlink', 'head', 'tail', 'sed', 'ln', 'flock']) {
+  for (const tool of [...tools, 'readlink', 'head', 'tail', 'sed', 'ln', 'flock', 'grep', 'find', 'xargs']) {
     await symlink(join('/usr/bin', tool), join(programs, tool));
   }
   await program('node', 'echo v18.20.4');
@@ -84,6 +84,25 @@ describe.runIf(process.arch === 'x64')('bin/setup', () => {
     const { code, stderr } = await setup('--hsm');
     expect(code).toBe(1);
     for (const name of ['g++', 'gnupg', 'openssh-client', 'python3-pip', 'softhsm2']) expect(stderr).toContain(name);
+    expect(await readdir(checkout)).not.toContain('calls');
+  });
+
+  it('goes on for the tests where no Debian package can be installed, and names the packages', async () => {
+    await npm(`ln -s '${join(ROOT, 'node_modules')}' node_modules`);
+    for (const part of ['src', 'ceremonies', 'docs', 'rolldown.config.ts', 'tsconfig.json']) {
+      await cp(join(ROOT, part), join(checkout, part), { recursive: true });
+    }
+    const { code, stdout, stderr } = await setup('--tests', 'sh', '-c', 'echo "OpenBao: ${QUORATE_BAO-none}"');
+    expect([code, stdout], stderr).toEqual([0, 'OpenBao: none\n']);
+    expect(stderr).toMatch(/some tests will be skipped.* g\+\+ .* postgresql /);
+    expect(await stamps()).toEqual(['bundle', 'packages', 'toolchain']);
+  });
+
+  it('says how to get Vault where a rehearsal asks for it and micromamba is missing', async () => {
+    await npm('true');
+    await Promise.all(['gpg', 'ssh-keygen'].map((name) => program(name, '')));
+    const { code, stderr } = await setup('true', '--server', 'vault');
+    expect([code, stderr]).toEqual([1, expect.stringContaining('put micromamba on PATH')]);
     expect(await readdir(checkout)).not.toContain('calls');
   });
 });

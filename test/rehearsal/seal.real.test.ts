@@ -37,6 +37,6 @@ it('rehearses a seal of 2 of 3 HSMs that break and are replaced, and leaves noth
 });
 
 it('knows no other seals', async () => {
-  const ended = await quorate(['rehearse', '--seal', 'transit', '--format', 'json'], { cwd: await temporaryFolder() });
+  const ended = await quorate(['rehearse', '--seal', 'awskms', '--format', 'json'], { cwd: await temporaryFolder() });
   expect([ended.status, errorCode(ended)]).toEqual([1, 'usage']);
 });

@@ -114,7 +114,7 @@ beforeAll(async () => {
 
 it('unseals, and records that the version is hidden', async () => {
   const { stdout } = await expectDone('unseal', ...shares, '--format', 'json');
-  const events = await eventsOf((JSON.parse(stdout) as { readonly folder: string }).folder);
+  const events = await eventsOf((JSON.parse(stdout) as { readonly record: string }).record);
   const versions = events.flatMap((one) => (one.event === 'peer' ? [one.version === 'not reported'] : []));
   expect(new Set(versions)).toEqual(new Set([FLAVOUR === 'vault']));
   await unsealAll(live);
@@ -159,7 +159,7 @@ it('sets access and wallets up, runs a program with a secret, and exports for th
   await callPeer(live.cluster, active, 'POST', 'kv/data/job', { ...asked, body: { data: { word: 'hardened' } } });
   await expectDone('exec', '--kv', 'kv/job#word=WORD', '--', 'sh', '-c', 'test "$WORD" = hardened');
   await expectDone('secrets', 'due', 'kv', '--every', '90d');
-  await expectDone('separation', 'export', '--cluster', 'test');
+  await expectDone('separation', 'export', '--cluster', 'test', '--unsigned');
   const proved = await run('separation', 'prove', 'test.separation.json', '--unsigned', '--format', 'json');
   // The root token of the tests reads every share.
   expect([proved.status, proved.stdout], proved.stderr).toEqual([5, expect.stringContaining('root-token')]);

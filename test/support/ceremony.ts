@@ -26,6 +26,8 @@ path "${PATHS.generateRoot}/*" { capabilities = ["create", "read", "update", "de
 path "auth/token/accessors" { capabilities = ["list", "sudo"] }
 path "auth/token/accessors/" { capabilities = ["list", "sudo"] }
 path "auth/token/lookup-accessor" { capabilities = ["create", "update"] }
+path "sys/audit" { capabilities = ["read", "sudo"] }
+path "sys/audit-hash/*" { capabilities = ["create", "update"] }
 `;
 
 /** The first writes that give a cluster its audit device. OpenBao has one in its configuration. */

@@ -1,8 +1,11 @@
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdirSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { type RunnerTestCase, TestRunner } from 'vitest';
 import type { ThrowawayCluster } from '../../src/rehearsal/cluster.ts';
+import { noteMissing } from '../needs.ts';
 import { atEnd } from './at-end.ts';
+import { SERVER } from './server.ts';
 
 /** A disk of its own for a peer's audit file, which can be filled to the last byte. */
 interface AuditDisk {
@@ -14,10 +17,15 @@ interface AuditDisk {
 
 const mounted: string[] = [];
 
-/** A folder that is a file system of its own, so large (`8m`, `16k`), until it grows. Mounting it takes root. */
+/** A folder that is a file system of its own, so large (`8m`, `16k`), until it grows. Skips the test where it cannot mount. */
 export function smallDisk(folder: string, size: string): { grow(to: string): void } {
   mkdirSync(folder);
-  execFileSync('mount', ['-t', 'tmpfs', '-o', `size=${size},mode=700`, 'tmpfs', folder]);
+  const { status, stderr } = spawnSync('mount', ['-t', 'tmpfs', '-o', `size=${size},mode=700`, 'tmpfs', folder]);
+  if (status !== 0) {
+    const test = TestRunner.getCurrentTest<RunnerTestCase>();
+    noteMissing(test.file.name, SERVER, ['the permission to mount a tmpfs: run the tests as root']);
+    test.context.skip(String(stderr));
+  }
   mounted.push(folder);
   return {
     grow(to) {

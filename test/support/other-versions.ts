@@ -16,6 +16,12 @@ const refused = (status: number, ...errors: readonly string[]): Fault => ({
   body: { errors },
 });
 
+/** A server that only reports another version. */
+export const reportingVersion =
+  (version: string): Watcher =>
+  (request) =>
+    /^GET sys\/(?:seal-status|health)$/.test(request) ? edited((body) => ({ ...body, version })) : undefined;
+
 /** OpenBao before 2.6, by its source: it names `build_date`, and lacks the paths that came later. */
 export function olderOpenBao(version: '2.3.1' | '2.5.1'): Watcher {
   const lacks = version === '2.3.1' ? /sys\/(?:rotate\/|generate-root-token)/ : /sys\/generate-root-token/;

@@ -13,6 +13,9 @@ function selectedServer(): ServerName {
 export const SERVER = selectedServer();
 export const FLAVOUR: Flavour = SERVER === 'openbao' ? 'openbao' : 'vault';
 
+/** Its command, as hints name it. */
+export const CLI = FLAVOUR === 'vault' ? 'vault' : 'bao';
+
 /** The paths of the key operations on the server under test. */
 export const PATHS =
   FLAVOUR === 'openbao'
@@ -35,6 +38,8 @@ export const UNAUTHENTICATED_ACCESS =
 
 /** The program that the server's variable names, else the one that bin/setup installed, else the one on PATH. */
 export async function binaryOf(server: ServerName): Promise<string> {
+  const serverless = process.env['QUORATE_TEST_SERVERLESS'] ?? '';
+  if (serverless !== '') throw new Error(`${serverless} asks for a server, and begins with "// Servers: none"`);
   const { flavour, path, variable } = INSTALLED[server];
   const installed = await access(path).then(
     () => path,

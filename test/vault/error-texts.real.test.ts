@@ -6,7 +6,7 @@ import { isUnknownToken } from '../../src/vault/refusal.ts';
 import { partOf } from '../../src/vault/responses.ts';
 import { sharedCluster, temporaryFolder } from '../support/cluster.ts';
 import { quorate } from '../support/quorate.ts';
-import { FLAVOUR, PATHS } from '../support/server.ts';
+import { CLI, PATHS } from '../support/server.ts';
 import { sessionAt } from '../support/session.ts';
 
 /* The texts by which quorate tells a server's refusals apart. A server that rewords one fails here, and not in a ceremony. */
@@ -105,6 +105,6 @@ describe('a hint', () => {
     const { cluster, rootToken } = live();
     const args = ['db', 'creds', 'none', '--mount', 'nowhere', '--output', 'login.env', '--config', cluster.configFile];
     const { stderr } = await quorate(args, { cwd: await temporaryFolder(), env: { BAO_TOKEN: rootToken } });
-    expect(stderr.replaceAll(/\s+/g, ' ')).toContain(`${FLAVOUR === 'vault' ? 'vault' : 'bao'} secrets list`);
+    expect(stderr.replaceAll(/\s+/g, ' ')).toContain(`${CLI} secrets list`);
   });
 });

@@ -1,3 +1,4 @@
+// Servers: none
 import { createServer, type Server, type Socket } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
 import type { UploadSource } from '../../src/vault/peer.ts';

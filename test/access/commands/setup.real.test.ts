@@ -191,7 +191,7 @@ describe(`access setup on ${SERVER}`, () => {
     await bench.write('limited.yaml', { name: 'limited', roles: [role] });
     const made = await bench.access('setup', 'limited.yaml', '--yes');
     if (FLAVOUR === 'openbao') {
-      expect([made.status, errorCode(made)]).toEqual([2, 'document-invalid']);
+      expect([made.status, errorCode(made)]).toEqual([1, 'document-invalid']);
       expect((await bench.asRoot('GET', 'sys/auth/limited')).status).toBe(400);
       return;
     }

@@ -1,3 +1,4 @@
+// Servers: none
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, expect, it } from 'vitest';

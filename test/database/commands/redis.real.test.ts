@@ -6,9 +6,10 @@ import { callPeer } from '../../support/cluster.ts';
 import { at } from '../../support/http.ts';
 import { makeIssuer } from '../../support/issuer.ts';
 import { errorCode } from '../../support/quorate.ts';
+import { FLAVOUR } from '../../support/server.ts';
 
-/** Both plugins of the server, on one kind of database: Valkey speaks the protocol of Redis. */
-describe.each(['redis', 'valkey'] as const)('%s', (engine) => {
+/** Both plugins of the server, on one kind of database: Valkey speaks the protocol of Redis. Vault has one. */
+describe.each(FLAVOUR === 'openbao' ? (['redis', 'valkey'] as const) : (['redis'] as const))('%s', (engine) => {
   const shared = sharedBroker({ engine, tls: 'verify-full' });
 
   it('is set up, and found as it was set up', async () => {

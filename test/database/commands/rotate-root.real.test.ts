@@ -5,6 +5,7 @@ import { sharedBroker } from '../../support/broker.ts';
 import { callPeer } from '../../support/cluster.ts';
 import { startCuttingProxy } from '../../support/cutting-proxy.ts';
 import { errorCode } from '../../support/quorate.ts';
+import { CLI } from '../../support/server.ts';
 import { waitUntil } from '../../support/wait.ts';
 
 const TODAY = 'live-today-Bx4';
@@ -64,7 +65,7 @@ describe.each(['postgresql', 'mariadb'] as const)('db rotate-root on %s', (engin
       const warns = async (how: string): Promise<boolean> => {
         expect((await configure({ password_authentication: how })).status).toBe(204);
         const { stderr } = await rotate([]);
-        return stderr.includes('bao write database/config/app password_authentication=scram-sha-256');
+        return stderr.includes(`${CLI} write database/config/app password_authentication=scram-sha-256`);
       };
       await begin();
       expect([await warns('password'), await warns('scram-sha-256')]).toEqual([true, false]);

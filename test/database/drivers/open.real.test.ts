@@ -1,3 +1,4 @@
+// Servers: none
 import { describe, expect, it } from 'vitest';
 import type { DatabaseSession, DatabaseTarget } from '../../../src/database/drivers/database.ts';
 import { databases } from '../../../src/database/drivers/open.ts';

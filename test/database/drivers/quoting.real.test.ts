@@ -1,3 +1,4 @@
+// Servers: none
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { quoting } from '../../../src/database/drivers/database.ts';

@@ -1,3 +1,4 @@
+// Servers: none
 import { expect, it } from 'vitest';
 import type { DatabaseTarget } from '../../../src/database/drivers/database.ts';
 import { databases } from '../../../src/database/drivers/open.ts';

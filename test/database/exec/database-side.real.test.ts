@@ -1,3 +1,4 @@
+// Servers: none
 import { describe, expect, it } from 'vitest';
 import { countOthers, openOwnSession } from '../../../src/database/exec/database-side.ts';
 import type { Credential } from '../../../src/database/lease.ts';

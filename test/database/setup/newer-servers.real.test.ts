@@ -13,6 +13,7 @@ import { forged } from '../../support/forge.ts';
 import { startMysql } from '../../support/mysql.ts';
 import { startPostgres } from '../../support/postgres.ts';
 import { startRedis } from '../../support/redis.ts';
+import { FLAVOUR } from '../../support/server.ts';
 import { waitUntil } from '../../support/wait.ts';
 
 interface Newer {
@@ -29,7 +30,13 @@ const NEWER: readonly Newer[] = [
     start: (program) => startPostgres(dirname(program)),
   },
   { name: 'MySQL 9', engine: 'mysql', program: forged('mysql', 'mysqld'), start: startMysql },
-  { name: 'Valkey 9', engine: 'valkey', program: forged('valkey', 'valkey-server'), start: startRedis },
+  // Vault has no plugin of its own for Valkey.
+  {
+    name: 'Valkey 9',
+    engine: FLAVOUR === 'vault' ? 'redis' : 'valkey',
+    program: forged('valkey', 'valkey-server'),
+    start: startRedis,
+  },
 ];
 
 const TEMPLATES = { read: 'read-only', write: 'read-write', migrate: 'migration' };
@@ -37,7 +44,7 @@ const TEMPLATES = { read: 'read-only', write: 'read-write', migrate: 'migration'
 describe.each(NEWER)('$name', ({ engine, program, start }) => {
   describe.skipIf(program === undefined)('over TLS', () => {
     const shared = sharedBroker({ engine, tls: 'verify-full', database: () => start(program ?? '') });
-    const hasKeys = engine === 'valkey';
+    const hasKeys = engine === 'valkey' || engine === 'redis';
 
     it.each(Object.entries(TEMPLATES).slice(0, hasKeys ? 2 : 3))('%s', async (role, template) => {
       const { runHere, run, folder, database, root } = shared();

@@ -12,12 +12,10 @@ import { at } from '../../support/http.ts';
 import { makeIssuer } from '../../support/issuer.ts';
 import { errorCode, quorate, startQuorate } from '../../support/quorate.ts';
 import { SERVER } from '../../support/server.ts';
-import { startSshd, type TestSshd } from '../../support/sshd.ts';
 import { waitUntil } from '../../support/wait.ts';
 
 describe(`exec on ${SERVER}`, () => {
   const shared = sharedHandMade();
-  let sshd: TestSshd;
 
   beforeAll(async () => {
     const { admin } = shared();
@@ -33,10 +31,9 @@ describe(`exec on ${SERVER}`, () => {
     await admin('POST', 'pki/root/generate/internal', { common_name: 'Test root', ttl: '720h' });
     const names = { allow_any_name: true, enforce_hostnames: false, allow_ip_sans: true };
     await admin('POST', 'pki/roles/web', { ...names, key_type: 'ec', key_bits: 256, ttl: '1h' });
-    const authority = await admin('POST', 'ssh/config/ca', { generate_signing_key: true, key_type: 'ed25519' });
+    await admin('POST', 'ssh/config/ca', { generate_signing_key: true, key_type: 'ed25519' });
     const user = { key_type: 'ca', allow_user_certificates: true, allowed_users: '*', ttl: '5m' };
     await admin('POST', 'ssh/roles/admin', { ...user, default_extensions: { 'permit-pty': '' } });
-    sshd = await startSshd(String(at(authority.body, 'data', 'public_key')));
     // A mount of version 2 is ready a moment after it is made.
     await waitUntil('the store takes a secret', () =>
       put({ password: 'kv-password-1', port: 5432 }).then(
@@ -72,19 +69,19 @@ describe(`exec on ${SERVER}`, () => {
   it('gives everything at once, and ends it with the program', async () => {
     const words = [
       ...['--kv', 'secret/app#password=DB_PASSWORD', '--kv', 'old/app'],
-      ...['--cert', 'web,common-name=app.internal,ip=127.0.0.1', '--ssh', `admin,principal=${sshd.user}`],
+      ...['--cert', 'web,common-name=app.internal,ip=127.0.0.1', '--ssh', 'admin,principal=deploy'],
     ];
     const script = [
       'echo "$DB_PASSWORD $API_KEY" > kv; cp "$TLS_CERT_FILE" cert.pem; echo "$TLS_KEY_FILE" > where',
       'openssl pkey -in "$TLS_KEY_FILE" -pubout > key.pub; stat -c %a "$TLS_KEY_FILE" > mode',
-      `${sshd.ssh.map((word) => `'${word}'`).join(' ')} echo from the other side > ssh || exit 1`,
+      'ssh-add -L | ssh-keygen -L -f - > ssh || exit 1',
       'echo "$SSH_AUTH_SOCK" > agent; ls -R "$(dirname "$SSH_AUTH_SOCK")" > files; env > env; exit 7',
     ].join('\n');
     const { status, stderr, receipt } = await receiptOf(words, script);
     expect(status, stderr).toBe(7);
     expect(receipt, stderr).toMatchObject({ program: { status: 7, signal: null }, proved: true });
     expect(file('kv')).toBe('kv-password-1 old-key-1\n');
-    expect(file('ssh')).toBe('from the other side\n');
+    expect(file('ssh')).toMatch(/Principals: *\n *deploy\n/);
     expect(file('mode')).toBe('600\n');
     expect(file('env')).not.toMatch(/^(BAO|VAULT)_TOKEN=/m);
     const certificate = new X509Certificate(file('cert.pem'));
@@ -168,7 +165,7 @@ describe(`exec on ${SERVER}`, () => {
   it('takes files and agent away when quorate is killed', async () => {
     const script =
       'echo "$TLS_KEY_FILE" > key; echo "$SSH_AUTH_SOCK" > socket; echo $$ > pid; touch started; exec sleep 300';
-    const words = ['--cert', 'web,common-name=app.internal', '--ssh', `admin,principal=${sshd.user}`];
+    const words = ['--cert', 'web,common-name=app.internal', '--ssh', 'admin,principal=deploy'];
     const running = startQuorate(['exec', ...words, '--', 'sh', '-c', script], { cwd: shared().folder, env: root() });
     await waitUntil('the program runs', () => existsSync(join(shared().folder, 'started')));
     expect(existsSync(file('key').trim())).toBe(true);

@@ -1,3 +1,4 @@
+// Servers: none
 import { type ChildProcess, spawn } from 'node:child_process';
 import { appendFileSync, existsSync, writeFileSync } from 'node:fs';
 import { request } from 'node:http';

@@ -4,10 +4,14 @@ import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { Roster } from '../../../../src/ceremony/roster/schema.ts';
 import { type KeyService, keyService, transitSeal } from '../../../support/auto-seal.ts';
+import { peersOf } from '../../../support/ceremony.ts';
 import { callPeer, initialisedCluster, type LiveCluster, temporaryFolder } from '../../../support/cluster.ts';
 import { eventsOf, faultsOf, notesOf } from '../../../support/completion.ts';
+import { startCuttingProxy } from '../../../support/cutting-proxy.ts';
 import { at } from '../../../support/http.ts';
 import { administering, DISABLED, opensCold, writeKept } from '../../../support/migration.ts';
+import { itOn } from '../../../support/only-on.ts';
+import { reportingVersion } from '../../../support/other-versions.ts';
 import { prepareRotation, type RotationCeremony, rosterOf, type RotationTest } from '../../../support/rotation.ts';
 
 const TO_TRANSIT = { ceremony: 'migrate-seal', from: 'shamir', to: 'transit' };
@@ -29,6 +33,15 @@ async function clusterFor(key: string, peers: number): Promise<Migration> {
 let keys: KeyService;
 beforeAll(async () => {
   keys = await keyService();
+});
+
+itOn('vault')('refuses Vault 1.14, which does not report the stages of a migration', async () => {
+  const migration = await clusterFor('unused', 1);
+  const { cluster } = migration.live;
+  const peers = peersOf(cluster, await startCuttingProxy(cluster, 0, reportingVersion('1.14.0')));
+  await expect((await prepareRotation({ ...migration, peers, script: TO_TRANSIT })).start()).rejects.toMatchObject({
+    code: 'server-unsupported',
+  });
 });
 
 describe('a migration to a transit seal, with try-seal', () => {

@@ -1,3 +1,4 @@
+// Servers: none
 import { describe, expect, it } from 'vitest';
 import { mongodb as engine } from '../../../../src/database/setup/engines/mongodb.ts';
 import { databases } from '../../../../src/database/drivers/open.ts';

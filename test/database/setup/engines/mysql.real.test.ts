@@ -1,3 +1,4 @@
+// Servers: none
 import { expect, it } from 'vitest';
 import type { SetupConnection, SetupRole } from '../../../../src/database/setup/schema.ts';
 import { mysql as engine } from '../../../../src/database/setup/engines/mysql.ts';

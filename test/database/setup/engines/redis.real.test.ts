@@ -1,3 +1,4 @@
+// Servers: none
 import { expect, it } from 'vitest';
 import { redis as engine } from '../../../../src/database/setup/engines/redis.ts';
 import type { SetupConnection, SetupRole } from '../../../../src/database/setup/schema.ts';

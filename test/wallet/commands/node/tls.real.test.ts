@@ -1,3 +1,4 @@
+// Servers: none
 import { execFile } from 'node:child_process';
 import { X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
