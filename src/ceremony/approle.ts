@@ -31,7 +31,8 @@ export async function keepSecretId(
 ): Promise<string> {
   const call = { signal };
   const there = await ifThere(readSecretFile(file));
-  if (there !== undefined) {
+  // A kill between its creation and its write leaves the file empty.
+  if (there !== undefined && there.length > 0) {
     if (!(await isKnown(session, role, there, call))) {
       if (!renew) throw staleFile(file);
       await replaceFile(file, await makeSecretId(session, role, call));
@@ -42,7 +43,7 @@ export async function keepSecretId(
         await session.write(`${role}/secret-id-accessor/destroy`, { secret_id_accessor: accessor }, call);
       }
     }
-    await writeExclusive(file, await makeSecretId(session, role, call));
+    await (there === undefined ? writeExclusive : replaceFile)(file, await makeSecretId(session, role, call));
   }
   const named = await session.read(`${role}/role-id`, call);
   const roleId = (named as { role_id?: unknown } | null)?.role_id;

@@ -282,6 +282,14 @@ describe('the end of an init', () => {
     });
   });
 
+  it('is reached where a kill has left the file for the secret id empty', async () => {
+    const folder = await temporaryFolder();
+    const file = join(folder, 'login.secret-id');
+    await writeFile(file, '', { mode: 0o600 });
+    await expectComplete((await (await prepare({ folder })).start()).folder);
+    expect(await readFile(file, 'utf8')).not.toBe('');
+  });
+
   it('is not reached over the secret id of another cluster, before that was moved away', async () => {
     const folder = await temporaryFolder();
     const file = join(folder, 'login.secret-id');
