@@ -89,6 +89,8 @@ function nothingHappened(lines: readonly RecordLine[]): boolean {
   const began = lines.some(({ event }) => event === 'step.started');
   // Ends of a step that had nothing to do with a server: at a question, or for want of somebody to ask.
   if (began && last.code !== 'terminal-needed' && last.asking !== true) return false;
+  const isOfPreflight = (index: number): boolean =>
+    !lines.slice(0, index).some(({ event }) => event === 'step.started');
   return lines.every((line, index) => {
     switch (line.event) {
       case 'ceremony.opened':
@@ -99,9 +101,11 @@ function nothingHappened(lines: readonly RecordLine[]): boolean {
       case 'step.done':
         // These take the lock, and record whatever else they do.
         return line.id === 'lock' || line.id === 'open';
+      // Of the preflight: later ones are about what was done.
       case 'check':
-        // Of the preflight: later ones are about what was done.
-        return line.accepted === undefined && !lines.slice(0, index).some(({ event }) => event === 'step.started');
+        return line.accepted === undefined && isOfPreflight(index);
+      case 'note':
+        return isOfPreflight(index);
       case 'error':
         return line === last;
       default:

@@ -17,6 +17,7 @@ const closed: RecordEvent = { event: 'ceremony.closed', result: 'complete', outp
 
 const NOTHING: Readonly<Record<string, readonly RecordEvent[]>> = {
   'a check that failed': [check, failed],
+  'a notice beside a check that failed': [{ event: 'note', text: 'The version is hidden.' }, check, failed],
   'a question that nobody answered': [started('collect'), cancelled],
   'the same with the lock, which is free again': [
     started('open'),
@@ -31,6 +32,7 @@ const NOTHING: Readonly<Record<string, readonly RecordEvent[]>> = {
 const SOMETHING: Readonly<Record<string, readonly RecordEvent[]>> = {
   'a lock that is still held': [started('open'), taken, cancelled],
   'a request whose end nobody knows': [started('collect'), { ...cancelled, asking: false }],
+  'a note of a step': [started('collect'), { event: 'note', text: 'Something was done.' }, cancelled],
   'a process that was killed': [started('collect')],
   'an operation that was about to start': [
     started('collect'),
