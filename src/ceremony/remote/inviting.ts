@@ -14,7 +14,7 @@ import type { Signer } from './check.ts';
 import { type HandedOut, handedOut, INVITATION } from './handed-out.ts';
 import { type Invitation, invitationDigest } from './invitation.ts';
 import { purposeOf, type Task } from './task.ts';
-import { pinTickets } from './tickets.ts';
+import { pinTickets, ticketLoginOf } from './tickets.ts';
 import { isOpenToAnybody } from '../../vault/unauthenticated.ts';
 
 /** What is true of every ticket, and what the report says. */
@@ -125,7 +125,7 @@ async function bindTickets(run: Run, invitation: Invitation): Promise<void> {
   if (purpose !== undefined && (await isOpenToAnybody(peer, purpose, run.signal))) return;
   const session = await run.login(peer);
   try {
-    const bound = await pinTickets(session.inNamespace(home), invitation, home);
+    const bound = await pinTickets(ticketLoginOf(session.inNamespace(home), run.folder), invitation, home);
     if (bound !== true || run.events.some(({ event }) => event === 'tickets.bound')) return;
     await run.record({ event: 'tickets.bound', meaning: TICKETS });
   } catch (error) {

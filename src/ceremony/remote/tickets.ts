@@ -1,7 +1,9 @@
 import { createHash } from 'node:crypto';
-import { QuorateError } from '../../core/errors.ts';
+import { dirname } from 'node:path';
+import { assertFault, QuorateError } from '../../core/errors.ts';
 import type { Session } from '../../vault/peer.ts';
 import { refusal } from '../../vault/refusal.ts';
+import { recordSetup } from '../record/audit/setups.ts';
 import { fileNameOf } from '../script.ts';
 import type { Invitation } from './invitation.ts';
 import { purposeOf } from './task.ts';
@@ -34,6 +36,21 @@ export interface WrappedTicket {
   /** Where a genuine one was made; a wrapping token that somebody else made says another path. */
   readonly path: string;
 }
+
+/** The login that writes the policy and the roles of tickets. */
+export interface TicketLogin {
+  readonly session: Session;
+  /** Tells `quorate watch` the paths that are about to change, so that it raises no alert for them. */
+  announce(paths: readonly string[]): Promise<void>;
+}
+
+/** For a ceremony, whose record is in `folder`. An announcement that fails costs an alert, and stops nothing. */
+export const ticketLoginOf = (session: Session, folder: string): TicketLogin => ({
+  session,
+  async announce(paths) {
+    await recordSetup(dirname(folder), session, { command: 'quorate ceremony', paths: [...paths] }).catch(assertFault);
+  },
+});
 
 /** A refused call costs a use as well (OpenBao 2.7.2), and a phase takes about six calls. */
 const USES = 200;
@@ -147,27 +164,33 @@ function unsealing(path: string): string {
  * @returns whether there are; undefined when this login may not look.
  * @throws QuorateError `denied` when there are tickets and this login may not bind them.
  */
-export async function pinTickets(session: Session, invitation: Invitation, home: string): Promise<boolean | undefined> {
+export async function pinTickets(
+  login: TicketLogin,
+  invitation: Invitation,
+  home: string,
+): Promise<boolean | undefined> {
   const { ceremony } = invitation;
   const path = `sys/policies/acl/${policyName(ceremony)}`;
-  const found = await session.request('GET', path);
+  const found = await login.session.request('GET', path);
   if (found.status === 403) return undefined;
   if (found.status === 404) return false;
-  await writePolicy(session, ceremony, invitation, home);
+  await writePolicy(login, ceremony, invitation, home);
   return true;
 }
 
 /** @throws QuorateError `denied`, `server-error`. */
 export async function writePolicy(
-  session: Session,
+  login: TicketLogin,
   ceremony: string,
   invitation: Invitation | undefined,
   home: string,
 ): Promise<void> {
   const path = `sys/policies/acl/${policyName(ceremony)}`;
+  const { session } = login;
   const purpose = invitation === undefined ? undefined : purposeOf(invitation.task);
   const endpoint = purpose === undefined ? '' : await session.peer.endpoint(purpose);
   const policy = ticketPolicy(ceremony, invitation, home, endpoint);
+  await login.announce([path]);
   await must(session, 'PUT', path, { policy });
   const written = (await session.read(path)) as { policy?: unknown } | null;
   if (written?.policy === policy) return;
@@ -182,10 +205,12 @@ export async function writePolicy(
  * a token role of their own, which names their networks.
  * @throws QuorateError `denied`, `server-error`, `server-response`.
  */
-export async function issueTicket(session: Session, terms: TicketTerms): Promise<WrappedTicket> {
+export async function issueTicket(login: TicketLogin, terms: TicketTerms): Promise<WrappedTicket> {
+  const { session } = login;
   const { ceremony, holder, cidrs, ttl, wrapTtl } = terms;
   const role = roleName(ceremony, holder);
   const rolePath = `auth/token/roles/${role}`;
+  await login.announce([rolePath]);
   await must(session, 'POST', rolePath, {
     allowed_policies: [policyName(ceremony)],
     token_no_default_policy: true,
@@ -221,14 +246,18 @@ export async function issueTicket(session: Session, terms: TicketTerms): Promise
  * Ends all tickets of a ceremony: without the policy they open nothing, and no role makes another.
  * @returns whether there were any, as far as this login may look.
  */
-export async function endTickets(session: Session, ceremony: string): Promise<boolean> {
+export async function endTickets(login: TicketLogin, ceremony: string): Promise<boolean> {
+  const { session } = login;
   const path = `sys/policies/acl/${policyName(ceremony)}`;
   const found = await session.request('GET', path);
   if (found.status !== 200) return false;
+  await login.announce([path]);
   await must(session, 'DELETE', path);
-  for (const role of await session.list('auth/token/roles')) {
-    if (role.startsWith(`${policyName(ceremony)}-`)) await must(session, 'DELETE', `auth/token/roles/${role}`);
-  }
+  const roles = (await session.list('auth/token/roles'))
+    .filter((role) => role.startsWith(`${policyName(ceremony)}-`))
+    .map((role) => `auth/token/roles/${role}`);
+  await login.announce(roles);
+  for (const role of roles) await must(session, 'DELETE', role);
   return true;
 }
 

@@ -90,7 +90,7 @@ const GONE: Advice = {
   rule: 'audit-log-missing',
   severity: 'critical',
   why: 'What the server does now is in no log that anybody can read.',
-  next: 'Send SIGHUP to the server, so that it opens the file anew, and find out who removed it.',
+  next: 'Send SIGHUP to the server, so that it opens the file anew, and find out who removed it. For a Vault standby that was never active, create the file empty.',
 };
 const GAP: Advice = {
   rule: 'audit-gap',

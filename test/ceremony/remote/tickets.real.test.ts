@@ -17,13 +17,14 @@ describe('tickets', () => {
     const [peer] = peersOf(live().cluster);
     if (peer === undefined) throw new Error('no peer');
     const session = peer.session(Secret.fromText(live().rootToken));
-    await writePolicy(session, CEREMONY, undefined, '');
+    const login = { session, announce: () => Promise.resolve() };
+    await writePolicy(login, CEREMONY, undefined, '');
     const folder = await temporaryFolder();
     const paths = new Set<string>();
     const holders = ["Alice O'Neil", 'Søren Ødegård', 'Sören Ødegård', 'Sven Ædegård', '王伟', '王芳', 'Œ'];
     for (const [index, holder] of holders.entries()) {
       const terms = { ceremony: CEREMONY, holder, cidrs: ['127.0.0.1/32'], ttl: 600, wrapTtl: 600 };
-      const ticket = await issueTicket(session, terms);
+      const ticket = await issueTicket(login, terms);
       paths.add(ticket.path);
       const file = join(folder, `${index}.ticket`);
       await writeFile(file, renderTicket(ticket), { mode: 0o600 });
@@ -35,7 +36,7 @@ describe('tickets', () => {
     }
     expect(paths.size).toBe(holders.length);
     expect([...paths][0]).toBe(`auth/token/create/quorate-ticket-${CEREMONY}-alice-o-neil`);
-    expect(await endTickets(session, CEREMONY)).toBe(true);
+    expect(await endTickets(login, CEREMONY)).toBe(true);
     expect(await session.list('auth/token/roles')).toEqual([]);
   });
 });

@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { handedOut } from '../../remote/handed-out.ts';
 import { wantsTickets } from '../../remote/inviting.ts';
-import { endTickets } from '../../remote/tickets.ts';
+import { endTickets, ticketLoginOf } from '../../remote/tickets.ts';
 import type { CeremonySetting } from '../../engine.ts';
 import { clusterLeader, withLogin } from '../../leadership.ts';
 import { RECORD_FILE } from '../../record/folder.ts';
@@ -24,7 +24,7 @@ export async function endTicketsOf(
     const { home = '' } = setting.cluster;
     // A ceremony may have left its namespace sealed.
     const ended = await withLogin(setting, await clusterLeader(setting), (session) =>
-      endTickets(session.inNamespace(home), opened.id),
+      endTickets(ticketLoginOf(session.inNamespace(home), folder), opened.id),
     );
     if (ended) output.say('The tickets of this ceremony are ended.');
   } catch (error) {

@@ -2,7 +2,7 @@ import { readdir, stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { type Invitation, parseInvitation } from '../../remote/invitation.ts';
 import { renderTicket } from '../../remote/joining/ticket.ts';
-import { endTickets, issueTicket, roleName, writePolicy } from '../../remote/tickets.ts';
+import { endTickets, issueTicket, roleName, type TicketLogin, writePolicy } from '../../remote/tickets.ts';
 import { activePeer } from '../../leadership.ts';
 import { composedName } from '../../names.ts';
 import { openingOf } from '../../record/events.ts';
@@ -12,9 +12,9 @@ import type { Context } from '../../../cli/context.ts';
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
 import { fillExclusive, readText } from '../../../core/files/files.ts';
 import { shownPath } from '../../../core/layout.ts';
-import type { Session } from '../../../vault/peer.ts';
 import { isOpenToAnybody } from '../../../vault/unauthenticated.ts';
 import { defineCommand, type OptionValues } from '../../../cli/command.ts';
+import { announceSetup } from '../../../watch/commands/announce.ts';
 
 const MINUTES = 120;
 const WRAPPED_MINUTES = 60;
@@ -61,10 +61,14 @@ export const command = defineCommand({
     const issue = values.bind !== true && values.end !== true ? wanted(values) : undefined;
     const home = cluster.config?.namespace ?? '';
     const { session } = await context.login(peer, cluster.auth);
+    const login: TicketLogin = {
+      session,
+      announce: (paths) => announceSetup(context, session, 'quorate custodian ticket', paths),
+    };
     try {
-      if (issue !== undefined) await issueTo(context, session, { ...issue, ceremony, home }, invitation);
-      else if (values.end === true) await end(context, session, ceremony);
-      else await bind(context, session, { ceremony, home }, invitation);
+      if (issue !== undefined) await issueTo(context, login, { ...issue, ceremony, home }, invitation);
+      else if (values.end === true) await end(context, login, ceremony);
+      else await bind(context, login, { ceremony, home }, invitation);
     } finally {
       session.close();
     }
@@ -118,16 +122,16 @@ async function newest(folder: string, ceremony: string): Promise<Invitation | un
 
 async function issueTo(
   context: Context,
-  session: Session,
+  login: TicketLogin,
   { holder, cidrs, ttl, output, ceremony, home }: Wanted & Tickets,
   invitation: Invitation | undefined,
 ): Promise<void> {
   const path = resolve(context.cwd, output);
   // Before anything is issued: a ticket that has nowhere to go would live all the same.
   await fillExclusive(path, async (handle) => {
-    await writePolicy(session, ceremony, invitation, home);
+    await writePolicy(login, ceremony, invitation, home);
     const wrapTtl = Math.min(ttl, WRAPPED_MINUTES * 60);
-    const ticket = await issueTicket(session, { ceremony, holder, cidrs, ttl, wrapTtl });
+    const ticket = await issueTicket(login, { ceremony, holder, cidrs, ttl, wrapTtl });
     await handle.writeFile(renderTicket(ticket));
   });
   const file = shownPath(context.cwd, path);
@@ -144,19 +148,19 @@ async function issueTo(
 
 async function bind(
   context: Context,
-  session: Session,
+  login: TicketLogin,
   { ceremony, home }: Tickets,
   invitation: Invitation | undefined,
 ): Promise<void> {
   if (invitation === undefined) throw new QuorateError('usage', '--bind needs --remote DIR, with an invitation in it');
-  await writePolicy(session, ceremony, invitation, home);
+  await writePolicy(login, ceremony, invitation, home);
   context.output.result({ ceremony, bound: invitation.step.id }, () => [
     `The tickets of ${ceremony} are for step ${invitation.step.id} now.`,
   ]);
 }
 
-async function end(context: Context, session: Session, ceremony: string): Promise<void> {
-  await endTickets(session, ceremony).catch((error: unknown) => {
+async function end(context: Context, login: TicketLogin, ceremony: string): Promise<void> {
+  await endTickets(login, ceremony).catch((error: unknown) => {
     if (!isQuorateError(error, 'denied')) throw error;
     throw new QuorateError('denied', `${error.message}: the tickets live until they expire`, {
       hint: error.hint ?? 'Somebody who may deletes the policy.',

@@ -1,5 +1,5 @@
 import { cp, readdir, readFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { loadPrograms } from '../../../../src/core/programs/programs.ts';
 import {
@@ -19,6 +19,7 @@ import {
 import { killBetween, loseShare, restartAsAsked } from '../../../support/apart-rotation.ts';
 import { callPeer, leaderIndex, sharedCluster } from '../../../support/cluster.ts';
 import { lastRecord } from '../../../support/desk.ts';
+import { at } from '../../../support/http.ts';
 import { errorCode, quorate } from '../../../support/quorate.ts';
 import { rootAccessors } from '../../../support/quorum.ts';
 import { FLAVOUR, PATHS } from '../../../support/server.ts';
@@ -107,8 +108,24 @@ describe('a root token', () => {
     expect(desk.screen()).toContain('The tickets of this ceremony are ended.');
     const policies = await callPeer(shared().cluster, leader, 'LIST', 'sys/policies/acl', { token });
     expect(JSON.stringify(policies.body)).not.toContain('quorate-ticket-');
+    await expectAlertsOnlyForForgedTickets();
   });
 });
+
+/** The policy and roles of tickets raise no alert where quorate wrote them; their name alone excuses nothing. */
+async function expectAlertsOnlyForForgedTickets(): Promise<void> {
+  const { cluster, rootToken: token } = shared();
+  const alerts = async (): Promise<readonly string[]> => {
+    const args = ['watch', '--once', cluster.peers[0]?.auditFile ?? '', '--format', 'json'];
+    const found = at(JSON.parse((await quorate(args, { cwd: apart.desk })).stdout), 'alerts') as { what: string }[];
+    return found.map(({ what }) => what).filter((what) => what.includes('quorate-ticket-'));
+  };
+  expect(await alerts()).toEqual([]);
+  const path = `sys/policies/acl/quorate-ticket-${basename((await lastRecord(apart.desk)).folder)}`;
+  await callPeer(cluster, 0, 'PUT', path, { token, body: { policy: 'path "*" { capabilities = ["read"] }' } });
+  expect(await alerts()).toContain(`policy changed: update ${path}`);
+  await callPeer(cluster, 0, 'DELETE', path, { token });
+}
 
 /** A ticket gives to its own operation, by its nonce, and does nothing else. */
 function expectConfined(ticket: string, to: Invited): Promise<void> {
