@@ -7,6 +7,7 @@ import { payloadOf } from '../vault/responses.ts';
 import { makeOtp } from './root-generation/otp.ts';
 import { rootTokens } from './root-generation/tokens.ts';
 import { requestStart } from './quorum/answers.ts';
+import { cancelCommand } from './quorum/server-operation.ts';
 import type { Purpose } from '../vault/flavour.ts';
 
 /**
@@ -57,6 +58,8 @@ interface Start {
   readonly body: () => unknown;
 }
 
+const nonceOf = ({ nonce }: Readonly<Record<string, unknown>>): string => (typeof nonce === 'string' ? nonce : 'NONCE');
+
 async function startAndCancel(run: Run, session: Session, { what, purpose, path, body }: Start): Promise<void> {
   const before = await mustRead(session, path);
   if (before['started'] === true && interrupted(run, what) && before['progress'] === 0) {
@@ -64,7 +67,7 @@ async function startAndCancel(run: Run, session: Session, { what, purpose, path,
     await run.record({ event: 'note', text: `cancelled ${what}, which this ceremony had started before it stopped` });
   } else if (before['started'] === true) {
     throw new QuorateError('no-way-back', `${what} is under way already, so that it can not be tried`, {
-      hint: `Find out who runs it; DELETE ${path} cancels it. Then resume this ceremony.`,
+      hint: `Find out who runs it. Resume this ceremony when it is over, or cancelled: ${cancelCommand(session.peer, path, nonceOf(before))}`,
     });
   }
   await run.record({ event: 'note', text: trial(what) });
@@ -98,7 +101,7 @@ async function startAndCancel(run: Run, session: Session, { what, purpose, path,
     throw new QuorateError(
       'server-error',
       `${what} was started for a trial and could not be cancelled (${cancelled.status})`,
-      { hint: `DELETE ${path} with a token that may.` },
+      { hint: `Cancel it with a token that may: ${cancelCommand(session.peer, path, nonceOf(after))}` },
     );
   }
   if (lost !== undefined) throw lost;

@@ -1,8 +1,9 @@
 import { defined } from '../../core/defined.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { Purpose } from '../../vault/flavour.ts';
-import type { Session } from '../../vault/peer.ts';
+import type { Peer, Session } from '../../vault/peer.ts';
 import { refusal } from '../../vault/refusal.ts';
+import { serverCli } from '../../vault/server-cli.ts';
 import type { Leadership } from '../leadership.ts';
 import { type Share, shareText } from '../share.ts';
 import { lookAt, type OperationStatus, readAnswer } from './answers.ts';
@@ -104,4 +105,11 @@ export async function cancelOperation(
   if (after?.nonce !== nonce) return before;
   if (reply !== undefined && reply.status >= 300) throw refusal(session.peer.name, `DELETE ${path}`, reply);
   throw new QuorateError('server-error', `${session.peer.name} still holds the operation that was cancelled`);
+}
+
+/** How to cancel an operation by hand, for a hint. Vault refuses to cancel a rekey without its nonce. */
+export function cancelCommand(peer: Pick<Peer, 'name' | 'address'>, path: string, nonce: string): string {
+  if (serverCli() !== 'vault' || !path.startsWith('sys/rekey')) return `DELETE ${path} on ${peer.name} itself`;
+  const target = path.startsWith('sys/rekey-recovery-key') ? ' -target=recovery' : '';
+  return `vault operator rekey -address=${peer.address}${target} -cancel -nonce=${nonce}`;
 }

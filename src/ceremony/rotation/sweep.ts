@@ -3,7 +3,7 @@ import { type ErrorCode, QuorateError } from '../../core/errors.ts';
 import type { Run } from '../kind.ts';
 import type { RecordLine } from '../record/events.ts';
 import { lookAt } from '../quorum/answers.ts';
-import { cancelOperation } from '../quorum/server-operation.ts';
+import { cancelCommand, cancelOperation } from '../quorum/server-operation.ts';
 import { isOwn } from '../quorum/started.ts';
 import { type Look, LOOK_TIMEOUT, lookForOperations, type UnderWay, withSession } from './under-way.ts';
 
@@ -64,7 +64,7 @@ async function cancelOne(run: Run, one: UnderWay): Promise<void> {
   const own = isOwn(run.events, one.nonce, one.progress);
   if (!own && !(await mayCancel(run, one))) {
     throw new QuorateError('ceremony-locked', `${one.peer.name} holds ${one.what} that is not of this ceremony`, {
-      hint: `Find out who runs it. DELETE ${one.path} on ${one.peer.name} itself cancels it.`,
+      hint: `Find out who runs it. To cancel it: ${cancelCommand(one.peer, one.path, one.nonce)}`,
     });
   }
   await cancel(run, one, own ? 'own' : 'agreed');

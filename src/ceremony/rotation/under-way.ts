@@ -6,6 +6,7 @@ import type { Run } from '../kind.ts';
 import { sealOf, surveyCluster } from '../survey.ts';
 import { payloadOf } from '../../vault/responses.ts';
 import { readStatus } from '../quorum/answers.ts';
+import { cancelCommand } from '../quorum/server-operation.ts';
 import { failed, type Finding, passed } from '../findings.ts';
 import { ledFor, NEW_LEADER, withLogin } from '../leadership.ts';
 
@@ -183,7 +184,7 @@ export async function underWayFindings(run: Pick<Run, 'cluster' | 'login' | 'sig
     failed(
       UNDER_WAY,
       `${peer.name} holds ${what} (nonce ${nonce})`,
-      `Find out who runs it. When nobody does: at a terminal, quorate offers to cancel it; by hand, DELETE ${path} on ${peer.name} itself.`,
+      `Find out who runs it. When nobody does: at a terminal, quorate offers to cancel it; by hand: ${cancelCommand(peer, path, nonce)}`,
     ),
   );
   const mute = unknown.map(({ peer, why }) =>

@@ -1,6 +1,9 @@
 // Servers: vault, vault-1.21 (the tests beside this file cover OpenBao)
+import { execFile } from 'node:child_process';
+import { promisify } from 'node:util';
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { Roster } from '../../../src/ceremony/roster/schema.ts';
+import type { QuorateError } from '../../../src/core/errors.ts';
 import type { MadeUpCustodian } from '../../../src/rehearsal/custodians.ts';
 import { peersOf } from '../../support/ceremony.ts';
 import { callPeer, type LiveCluster, sharedCluster, waitForVoters } from '../../support/cluster.ts';
@@ -13,6 +16,7 @@ import { exists, expectDone, planOf } from '../../support/root-token.ts';
 import { opensCold, prepareRotation, restarting, rosterOf, rotationScript, underWay } from '../../support/rotation.ts';
 import { leader, stepDown, withProxy } from '../../support/rotation-faults.ts';
 import { SEALED, standings } from '../../support/sealed.ts';
+import { serverBinary } from '../../support/server.ts';
 
 const REKEY = 'sys/rekey/init';
 
@@ -45,6 +49,22 @@ describe('three peers of HashiCorp Vault', () => {
     const events = await eventsOf(folder);
     expect(events.some((one) => one.event === 'exception' && one.happened.includes('leader-changed'))).toBe(true);
     expect(events.some((one) => one.event === 'check' && one.code === 'drill' && one.ok)).toBe(true);
+    expect(await underWay(live, REKEY)).toEqual([]);
+  });
+
+  it("refuse a drill beside somebody's rekey, with a command that cancels it", async () => {
+    const { cluster, rootToken: token } = live;
+    await callPeer(cluster, await leader(live), 'PUT', REKEY, {
+      token,
+      body: { secret_shares: 3, secret_threshold: 2 },
+    });
+    const people = { acceptException: () => Promise.resolve(false) };
+    const ceremony = await prepareRotation({ live, roster, people, script: { ceremony: 'drill' } });
+    const refused = JSON.stringify(await ceremony.start().catch((error: unknown) => (error as QuorateError).faults));
+    const [, command = ''] = /by hand: vault ([^"]+)/.exec(refused) ?? [];
+    expect(command, refused).toContain('-cancel');
+    const env = { VAULT_TOKEN: token, VAULT_CACERT: cluster.caFile, HOME: cluster.folder };
+    await promisify(execFile)(await serverBinary(), command.split(' '), { env });
     expect(await underWay(live, REKEY)).toEqual([]);
   });
 
