@@ -1,14 +1,19 @@
+import { join } from 'node:path';
+import type { MigrateSealScript } from '../ceremony/kinds/migrate-seal/script.ts';
 import { QuorateError } from '../core/errors.ts';
 import { partOf } from '../vault/responses.ts';
 import { type ClusterOptions, startCluster, type ThrowawayCluster } from './cluster.ts';
 import { openSinglePeer } from './single-peer.ts';
 import { connectPeer } from '../vault/connect.ts';
+import { writeExclusive } from '../core/files/files.ts';
 
 /** A further temporary server, whose transit engine stands in for the HSM or key service of a script. */
 export interface KeyService {
   readonly cluster: ThrowawayCluster;
   /** The stanza of a transit seal, with its token. `disabled` marks the old seal of a migration. */
   stanza(key: 'old' | 'new', disabled?: boolean): string;
+  /** The fields of a migrate-seal script that have the new seal tried. */
+  readonly trial: Pick<MigrateSealScript, 'stanza' | 'try-seal'>;
 }
 
 const POLICY = 'path "transit/+/+" { capabilities = ["update"] }';
@@ -29,20 +34,17 @@ export async function startKeyService(
     session.close();
     const token = partOf(created, 'auth')['client_token'];
     if (typeof token !== 'string') throw new QuorateError('server-response', 'the key service issued no token');
+    const tokenFile = join(cluster.folder, 'seal.token');
+    await writeExclusive(tokenFile, token);
+    const stanzaOf = (key: string, more: object = {}): string => {
+      const settings = { address, tls_ca_cert: cluster.caFile, mount_path: 'transit/', key_name: key, ...more };
+      const lines = Object.entries(settings).map(([name, value]) => `  ${name} = ${JSON.stringify(value)}`);
+      return ['seal "transit" {', ...lines, '}', ''].join('\n');
+    };
     return {
       cluster,
-      stanza(key, disabled = false) {
-        const settings = {
-          address,
-          token,
-          tls_ca_cert: cluster.caFile,
-          mount_path: 'transit/',
-          key_name: key,
-          disabled,
-        };
-        const lines = Object.entries(settings).map(([name, value]) => `  ${name} = ${JSON.stringify(String(value))}`);
-        return ['seal "transit" {', ...lines, '}', ''].join('\n');
-      },
+      stanza: (key, disabled = false) => stanzaOf(key, { token, disabled: String(disabled) }),
+      trial: { 'stanza': stanzaOf('new'), 'try-seal': { 'token-file': tokenFile, 'ca': cluster.caFile } },
     };
   } catch (error) {
     await cluster.stop();

@@ -54,7 +54,9 @@ export async function rehearseCeremony(script: CommonScript, initialised: Initia
   const [first] = stage.holders;
   if (first !== undefined) say(`The encrypted shares of the made-up custodians are in ${dirname(first.shareFile)}`);
   say(`Your script (${script.ceremony}): ${script.title}`);
-  return stage.perform(ceremonyScriptText(script, everybody, failedRotation), { stanzas });
+  return stage.perform(ceremonyScriptText(script, everybody, { failedRotation, trial: keyService?.trial }), {
+    stanzas,
+  });
 }
 
 function migrationStanzas({ from, to }: MigrateSealScript, keyService: KeyService): MigrationStanzas {

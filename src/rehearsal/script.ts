@@ -82,11 +82,18 @@ export function initScriptText(
   });
 }
 
-/** The user's script of another kind than init. @param failedRotation the record that a recovery starts from. */
+interface StandIns {
+  /** The record that a recovery starts from. */
+  readonly failedRotation?: string | undefined;
+  /** The fields by which a migration tries the rehearsal's new seal. */
+  readonly trial?: Fields | undefined;
+}
+
+/** The user's script of another kind than init. */
 export function ceremonyScriptText(
   script: CommonScript,
   people: readonly MadeUpCustodian[],
-  failedRotation?: string,
+  { failedRotation, trial }: StandIns = {},
 ): string {
   const { snapshot, plan } = script as { readonly snapshot?: Fields; readonly plan?: Plan };
   const common = { cold: undefined, snapshot: snapshot && { ...snapshot, folder: undefined } };
@@ -94,10 +101,12 @@ export function ceremonyScriptText(
     return standIn(script, people, { record: failedRotation, snapshot: undefined, roster: undefined, peer: undefined });
   }
   if (script.ceremony === 'migrate-seal') {
-    const { from, to } = script as MigrateSealScript;
+    const { from, to, 'try-seal': ownTrial } = script as MigrateSealScript;
     const [standInFrom, standInTo] = [from, to].map((type) => (type === SHAMIR ? SHAMIR : 'transit'));
     const stanzas = { 'stanza': undefined, 'old-stanza': undefined, 'try-seal': undefined };
-    return standIn(script, people, { ...common, ...stanzas, from: standInFrom, to: standInTo });
+    // A transit script without try-seal gets the warning that the real ceremony would give.
+    const tried = to === SHAMIR || (to === 'transit' && ownTrial === undefined) ? {} : trial;
+    return standIn(script, people, { ...common, ...stanzas, ...tried, from: standInFrom, to: standInTo });
   }
   return standIn(script, people, { ...common, plan: plan && withLocalAudit(plan, `plan-${PEER_FILES.audit}`) });
 }

@@ -51,6 +51,8 @@ describe('a rehearsal', { concurrent: true }, () => {
     expect(rehearsal).toMatchObject({ server: FLAVOUR, ceremony: kind, verified: true });
     const events = await eventsOf(rehearsal.record);
     expect([events[0], events.at(-1)]).toMatchObject([{ kind, mode: 'REHEARSAL' }, { event: 'ceremony.closed' }]);
+    const trials = events.filter((one) => one.event === 'check' && one.code === 'new-seal' && one.ok);
+    expect(trials.length > 0, 'the stand-in for a new seal is tried').toBe(kind === 'migrate-seal');
     await waitUntil('nothing of it runs', () => processesNaming(`${rehearsal.directory}/`).length === 0);
   });
 });
