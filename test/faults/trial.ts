@@ -1,6 +1,7 @@
 import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { defined } from '../../src/core/defined.ts';
+import { isQuorateError } from '../../src/core/errors.ts';
 import { currentAttempt } from '../../src/ceremony/rotation/attempt.ts';
 import { reseal, startOver, waitForAll } from '../support/cluster.ts';
 import { attemptOf, rootAccessors } from '../support/quorum.ts';
@@ -121,7 +122,8 @@ export async function play(
     if (seconds > REPAIR_LIMIT) return result('unknown', `it took ${seconds.toFixed(0)} s`);
     return result(failed > 0 || screens.some((screen) => /^!! {2}/m.test(screen)) ? 'repaired' : 'done');
   } catch (error) {
-    return result('unknown', error instanceof Error ? error.message : String(error));
+    const hint = isQuorateError(error) ? `\n${error.hint ?? ''}` : '';
+    return result('unknown', `${error instanceof Error ? error.message : String(error)}${hint}`);
   } finally {
     await strike.over().catch(() => undefined);
   }

@@ -94,7 +94,7 @@ describe.runIf(process.arch === 'x64')('bin/setup', () => {
     }
     const { code, stdout, stderr } = await setup('--tests', 'sh', '-c', 'echo "OpenBao: ${QUORATE_BAO-none}"');
     expect([code, stdout], stderr).toEqual([0, 'OpenBao: none\n']);
-    expect(stderr).toMatch(/some tests will be skipped.* g\+\+ .* postgresql /);
+    expect(stderr).toMatch(/some tests will be skipped.* g\+\+ .* softhsm2/);
     expect(await stamps()).toEqual(['bundle', 'packages', 'toolchain']);
   });
 

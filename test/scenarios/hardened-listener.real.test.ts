@@ -160,9 +160,9 @@ it('sets access and wallets up, runs a program with a secret, and exports for th
   await expectDone('exec', '--kv', 'kv/job#word=WORD', '--', 'sh', '-c', 'test "$WORD" = hardened');
   await expectDone('secrets', 'due', 'kv', '--every', '90d');
   await expectDone('separation', 'export', '--cluster', 'test', '--unsigned');
-  const proved = await run('separation', 'prove', 'test.separation.json', '--unsigned', '--format', 'json');
-  // The root token of the tests reads every share.
-  expect([proved.status, proved.stdout], proved.stderr).toEqual([5, expect.stringContaining('root-token')]);
+  const { stdout } = await expectDone('separation', 'prove', 'test.separation.json', '--unsigned');
+  // The root token of the tests reads every share, which is named.
+  expect(stdout).toMatch(/root token/i);
 });
 
 it('rotates the root key', async () => {

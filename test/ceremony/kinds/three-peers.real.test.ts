@@ -253,12 +253,13 @@ describe('a seal of three peers', () => {
       }
       await waitUntil('peer-1 is a standby', async () => (await leaderIndex(live.cluster)) === undefined);
       const act = (): Promise<never> => Promise.reject(new QuorateError('terminal-needed', 'in a test'));
-      const unattended = await prepare({ script: SEAL, people: { act } });
+      const setting = { roster, accepted: new Map([['leader', 'an emergency']]) };
+      const unattended = await prepare({ script: SEAL, setting, people: { act } });
       await expect(unattended.start()).rejects.toMatchObject({
         code: 'not-ready',
         message: expect.stringMatching(/^not sealed: peer-1 /) as string,
       });
-      const { folder } = await (await prepare({ script: SEAL, people: { act: restart } })).start();
+      const { folder } = await (await prepare({ script: SEAL, setting, people: { act: restart } })).start();
       const asked = (await eventsOf(folder)).flatMap((one) => (one.event === 'people' ? [one.say] : []));
       expect(asked).toEqual([expect.stringMatching(/^Restart the server of peer-1, by hand/)]);
       expect(await standings(live)).toEqual([SEALED, SEALED, SEALED]);

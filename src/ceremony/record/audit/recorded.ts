@@ -1,5 +1,4 @@
 import { defined } from '../../../core/defined.ts';
-import { isOlderThan } from '../../../vault/flavour.ts';
 import type { RecordLine } from '../events.ts';
 import { hashedIn } from './hashes.ts';
 import type { LoggedCall } from './logged.ts';
@@ -44,8 +43,6 @@ export interface RecordedCeremony {
   readonly unhashed: ReadonlySet<string>;
   /** The nonces of its operations on Vault 2, which logs all their calls, and the reply to the start in place of the nonce. */
   readonly loggedByReply: ReadonlyMap<string, { readonly hashed: boolean }>;
-  /** All its peers ran Vault 1, so no entry in the form of Vault 2 is one of its calls. */
-  readonly predatesVault2: boolean;
   /** Of all its operations, also of those that servers write into no log. */
   readonly nonces: ReadonlySet<string>;
   /** When it gave a share to a sealed peer. */
@@ -70,7 +67,6 @@ export function recordedCeremony(lines: readonly RecordLine[]): RecordedCeremony
     if (line.event !== 'audit.hashes' || line.of === 'reply' || text === undefined) continue;
     texts.set(text, [...(texts.get(text) ?? [text]), ...Object.values(line.hashes)]);
   }
-  const peers = lines.filter((line) => line.event === 'peer');
   const replies = replyHashes(lines);
   for (const [nonce, hashes] of replies) texts.set(nonce, [...(texts.get(nonce) ?? [nonce]), ...hashes]);
   return {
@@ -94,8 +90,6 @@ export function recordedCeremony(lines: readonly RecordLine[]): RecordedCeremony
     texts,
     unhashed: new Set([...texts].flatMap(([text, known]) => (known.length === 1 ? [text] : []))),
     loggedByReply: new Map([...replies].map(([nonce, hashes]) => [nonce, { hashed: hashes.length > 0 }])),
-    predatesVault2:
-      peers.length > 0 && peers.every(({ flavour, version }) => flavour === 'vault' && isOlderThan(version, '2.0')),
     nonces: new Set(lines.flatMap((line) => nonceIn(line) ?? [])),
     unseals: lines.flatMap((line, index) =>
       line.event === 'share.accepted' && line.request.endsWith(' sys/unseal')

@@ -1,7 +1,7 @@
 import { defined } from '../../../core/defined.ts';
 import { type LoggedCall, type LoggedOperation, quorumOperations } from './logged.ts';
 import type { LogSpan } from './logs.ts';
-import { fits, isAfter, isNear, type RecordedCall, type RecordedCeremony } from './recorded.ts';
+import { fits, isAfter, isNear, type RecordedCall, type RecordedCeremony, SLACK } from './recorded.ts';
 
 /**
  * `found` by its nonce, or where it has none by its path and time. `unsure`: by its time at most, because nobody knows what
@@ -52,6 +52,7 @@ interface Match {
 function match(ceremony: RecordedCeremony, logged: readonly LoggedCall[]): ReadonlyMap<RecordedCall, Match> {
   const used = new Set<LoggedCall>();
   const found = new Map<RecordedCall, Match>();
+  const mayBeOpaque = !startedUnlogged(ceremony, logged);
   for (const recorded of ceremony.calls) {
     const text = recorded.nonce ?? recorded.accessor ?? '';
     const texts = ceremony.texts.get(text);
@@ -63,7 +64,7 @@ function match(ceremony: RecordedCeremony, logged: readonly LoggedCall[]): Reado
     const certain = likely.find(isOwn);
     // Also where a server has told one: its device may be another than that of then.
     const unknown = (call: LoggedCall): boolean =>
-      call.opaque ? !ceremony.predatesVault2 && ceremony.loggedByReply.get(text)?.hashed !== true : unhashed;
+      call.opaque ? mayBeOpaque && ceremony.loggedByReply.get(text)?.hashed !== true : unhashed;
     const guess = likely.find((call) => unknown(call) && isNear(call, recorded.after, recorded.at));
     const call = certain ?? guess;
     if (call === undefined) {
@@ -74,6 +75,16 @@ function match(ceremony: RecordedCeremony, logged: readonly LoggedCall[]): Reado
     found.set(recorded, { state: certain === undefined ? 'unsure' : 'found', call });
   }
   return found;
+}
+
+/**
+ * Whether the logs have the write of the ceremony's nonce to the lock, and no start in the form of Vault 2 before it. The
+ * ceremony ran before an upgrade then, and entries in that form are of later operations.
+ */
+function startedUnlogged({ texts, from }: RecordedCeremony, logged: readonly LoggedCall[]): boolean {
+  const own = new Set([...texts.values()].flat());
+  const told = logged.find(({ nonces, opaque }) => !opaque && nonces.some((nonce) => own.has(nonce)));
+  return told !== undefined && !logged.some(({ opaque, at }) => opaque && at >= from - SLACK && at <= told.at);
 }
 
 const REKEY = /^sys\/rekey(?:-recovery-key)?\/(?:init|update|verify)$/;
