@@ -5,7 +5,7 @@ import { clearAway } from './deadline.ts';
 import { isAccepted } from './findings.ts';
 import { killedHere } from './attempts.ts';
 import { type Run, runWith, type Step } from './kind.ts';
-import { clusterLeader, withLogin } from './leadership.ts';
+import { clusterLeader, type Leadership, withLogin } from './leadership.ts';
 import { acquireLock, describeClaim, type LockClaim, readLock, releaseLock, tookLock, updateNonce } from './lock.ts';
 import { openingOf } from './record/events.ts';
 import { administratorOf } from './record/participants.ts';
@@ -65,6 +65,7 @@ export function freeingOnError(step: Step, isClean: (run: Run) => boolean | Prom
         if (!tookLock(run)) throw error;
         try {
           if (await isClean(run)) await withLeading(run, (session, isRepeat) => freeLock(run, session, isRepeat));
+          else run.people.say('This ceremony keeps the ceremony lock until it is resumed.');
         } catch (second) {
           // The error that led here says more.
           if (!isQuorateError(second)) throw second;
@@ -149,12 +150,13 @@ export async function freeLock(run: Run, session: Session, isRepeat = false): Pr
 
 /**
  * Puts the server's nonce into the lock, which also finds out whether the lock is still held.
- * @throws QuorateError `ceremony-locked`: cancel what was started.
+ * @throws QuorateError `ceremony-locked`: cancel what was started; `leader-changed` where that is why the write failed.
  */
-export async function tellNonce(run: Run, session: Session, nonce: string): Promise<void> {
+export async function tellNonce(run: Run, leadership: Leadership, nonce: string): Promise<void> {
   try {
-    await updateNonce(session, claimOf(run), nonce, { signal: run.signal });
+    await updateNonce(leadership.session, claimOf(run), nonce, { signal: run.signal });
   } catch (error) {
+    if (isUnsettled(error)) await leadership.check(run);
     if (!isQuorateError(error, 'server-unsupported') || !isAccepted(run, LOCK)) throw error;
   }
 }

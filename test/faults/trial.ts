@@ -91,7 +91,9 @@ export async function play(
       if (failed > 0 && commands.length > 1) await rejoin(lab, screens.join('\n'), fresh);
       const after = await follow(lab, kind, sitting, next, first, own);
       if (after === 'over') return result('unknown', 'nothing that was printed leads any further');
-      const mayStop = givesUp && sitting.code !== undefined && commands.length === 1 && after[0] !== 'recover';
+      const holdsLock = /keeps the ceremony lock|lock could not be released/.test(sitting.screen);
+      const mayStop =
+        givesUp && !holdsLock && sitting.code !== undefined && commands.length === 1 && after[0] !== 'recover';
       if (mayStop && (await isUntouched(lab, kind, own.at(-1)))) {
         gaveUp = true;
         break;

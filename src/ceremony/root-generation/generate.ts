@@ -45,6 +45,17 @@ interface Restart {
   readonly why: string;
 }
 
+async function announceAndCollect(
+  run: Run,
+  leadership: Leadership,
+  nonce: string,
+  options: AskOptions,
+): ReturnType<typeof collect> {
+  await tellNonce(run, leadership, nonce);
+  run.people.say(`Generating a root token on ${leadership.peer.name}. Nonce: ${nonce}`);
+  return collect(run, leadership, nonce, options);
+}
+
 async function tryOnce(run: Run, leadership: Leadership, options: AskOptions): Promise<LiveToken | Restart> {
   const { session } = leadership;
   const left = await readAttempt(session);
@@ -55,9 +66,7 @@ async function tryOnce(run: Run, leadership: Leadership, options: AskOptions): P
     const attempt = await startAttempt(run, session, otp).catch(restartable);
     if ('why' in attempt) return attempt;
     nonce = attempt.nonce;
-    await tellNonce(run, session, nonce);
-    run.people.say(`Generating a root token on ${leadership.peer.name}. Nonce: ${nonce}`);
-    const result = await collect(run, leadership, nonce, options).catch(restartable);
+    const result = await announceAndCollect(run, leadership, nonce, options).catch(restartable);
     if ('why' in result) {
       await leaveNothing(run, leadership, nonce, false);
       return result;

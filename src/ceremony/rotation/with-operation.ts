@@ -36,7 +36,7 @@ export async function withOperation<T>(
       leadership = await Leadership.find(run);
       operation = await RotationOperation.on(leadership.session, purpose);
       const nonce = await start(run, leadership, operation, use, request);
-      await tellNonce(run, leadership.session, nonce);
+      await tellNonce(run, leadership, nonce);
       return await work({ use, purpose, leadership, operation, nonce });
     } catch (error) {
       // An operation without an owner only stands in the way, or comes alive later.

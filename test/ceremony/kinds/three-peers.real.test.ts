@@ -190,9 +190,11 @@ describe('the ceremony lock on three peers', () => {
     at((await callPeer(live.cluster, await leader(live), 'GET', LOCK, { token })).body, 'data', 'data', 'ceremony');
 
   it.each([
-    ['taken', 0],
-    ['released', 1],
-  ])('is free in the end where the active node steps down while it is %s', async (_, skip) => {
+    ['taken', 0, () => ({ ceremony: 'rotate-keyring' })],
+    ['released', 1, () => ({ ceremony: 'rotate-keyring' })],
+    ['told the nonce of a drill', 1, () => DRILL],
+    ['told the nonce of a root token', 1, () => ({ ...planOf(), ceremony: 'root-token' })],
+  ])('is free in the end where the active node steps down while it is %s', async (_, skip, script) => {
     await waitForVoters(live);
     const { proxy, peers } = await withProxy(live);
     // The write is applied. Its reply and the read after it meet a peer that knows no active node.
@@ -202,7 +204,7 @@ describe('the ceremony lock on three peers', () => {
       void proxy.cut({ path: LOCK, times: 100, fault: { kind: 'instead', status: 500, body: noLeader } });
     };
     const struck = proxy.cut({ method: 'POST', path: LOCK, skip, fault: { kind: 'before-reply', after } });
-    const { folder } = await (await prepare({ peers, script: { ceremony: 'rotate-keyring' } })).start();
+    const { folder } = await (await prepareRotation({ live, roster, peers, script: script() })).start();
     await struck;
     const states = (await eventsOf(folder)).flatMap((one) => (one.event === 'lock' ? [one.state] : []));
     expect([states, await holder()]).toEqual([['taken', 'released'], '']);
