@@ -41,7 +41,7 @@ const BY_PATH: readonly (readonly [RegExp, ...Need[]])[] = [
     'ssh',
   ],
   [/^test\/(?:hsm|released)\/|^test\/rehearsal\/(?:seal|commands\/rehearse)\./, 'softhsm', 'addon'],
-  [/^test\/(?:database|action)\//, 'postgresql'],
+  [/^test\/(?:database|action|exec\/commands)\//, 'postgresql'],
 ];
 
 /** The descriptions of what a test file needs on this server, and this machine lacks. */

@@ -98,7 +98,11 @@ describe('records', () => {
     await writeFile(join(odd, 'record.jsonl'), 'odd\n');
     await mkdir(join(records, 'no-ceremony'));
     const states = (await listAttempts(records)).map(({ state }) => state);
-    expect([states[0], states.at(-1), states.length]).toEqual(['finished', 'unreadable', made + 1 - 3]);
+    expect([states[0], states.at(-1), states.length]).toEqual([
+      'finished',
+      'unreadable',
+      made + 1 - Object.keys(NOTHING).length,
+    ]);
     expect(await listAttempts(join(records, 'nowhere'))).toEqual([]);
   });
 
