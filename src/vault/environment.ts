@@ -23,7 +23,7 @@ const YES = new Set(['1', 't', 'T', 'TRUE', 'true', 'True']);
 const NO = new Set(['', '0', 'f', 'F', 'FALSE', 'false', 'False']);
 
 /**
- * The value of 'BAO_name', else of `VAULT_name`. A BAO_ variable that is there wins even when it is empty
+ * The value of `BAO_name`, else of `VAULT_name`. A BAO_ variable that is there wins even when it is empty
  * (as in OpenBao's own command line); an empty value counts as none.
  */
 export function readVariable(env: Environment, name: string): string | undefined {
