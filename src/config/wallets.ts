@@ -1,6 +1,7 @@
 import * as v from 'valibot';
 import { cidr } from '../core/cidr.ts';
 import { DURATION } from '../core/duration.ts';
+import { backupSchema, regionName } from './wallet-backup.ts';
 
 /** What `quorate.yaml` says of wallets: who their nodes are, where each keeps its share, and how it gets there. */
 
@@ -66,7 +67,14 @@ const role = v.variant('method', [
   }),
 ]);
 
-const verifier = v.pipe(v.string(), v.regex(/^\/[^\0\n]+$/, 'the absolute path of a program'));
+const program = v.pipe(v.string(), v.regex(/^\/[^\0\n]+$/, 'the absolute path of a program'));
+/** A program gets the share only where the file says so: one that was written for public data may log its input. */
+const verifier = v.union([program, v.strictObject({ program, 'reads-share': v.boolean() })]);
+
+const signingKey = v.pipe(
+  v.string(),
+  v.regex(/^(?:ed25519|p256):[A-Za-z0-9+/]{43,88}={0,2}$/, 'a key as quorate shares enroll prints it'),
+);
 
 /** A wallet; `auth` is the schema of a login. */
 export function walletSchema<A extends v.GenericSchema>(auth: A) {
@@ -80,10 +88,17 @@ export function walletSchema<A extends v.GenericSchema>(auth: A) {
           'namespace': v.optional(namespacePath),
           'mount': v.optional(mount, 'mpc'),
           /** The public half of its signing key, as `quorate shares enroll` prints it. */
-          'signing-key': v.pipe(
-            v.string(),
-            v.regex(/^(?:ed25519|p256):[A-Za-z0-9+/]{43,88}={0,2}$/, 'a key as quorate shares enroll prints it'),
+          'signing-key': signingKey,
+          /** Keys that were replaced. Each still counts for the epochs up to its last one. */
+          'former-signing-keys': v.optional(
+            v.array(
+              v.strictObject({ 'key': signingKey, 'last-epoch': v.pipe(v.number(), v.integer(), v.minValue(0)) }),
+            ),
+            [],
           ),
+          /** Where the node and its cluster are. Default: the cluster's name. */
+          'region': v.optional(regionName),
+          'backup': v.optional(backupSchema),
           /** Its root certificate for TLS between the nodes, as `quorate node tls --root` prints it. */
           'tls-root': v.optional(
             v.pipe(
@@ -102,6 +117,16 @@ export function walletSchema<A extends v.GenericSchema>(auth: A) {
     ),
     /** Checks public commitments of schemes that quorate does not know. */
     'verifier': v.optional(verifier),
+    /** The key that owns the funds. An epoch with another key is refused. */
+    'public-key': v.optional(
+      v.pipe(
+        v.string(),
+        v.regex(/^(?:0x)?(?:[0-9a-f]{2}){1,128}$/i, 'a public key in hexadecimal, in quotes'),
+        v.transform((hex) => hex.toLowerCase().replace(/^0x/, '')),
+      ),
+    ),
+    /** Accepts that the loss of one node can lose the wallet, and silences the warning. */
+    'backup': v.optional(v.literal('none')),
     /** Whoever is root on a cluster that two nodes share reads the stores of both: said in every report. */
     'accept-shared-root': v.optional(v.boolean(), false),
   });

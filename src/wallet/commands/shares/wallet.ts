@@ -98,7 +98,7 @@ export async function knownWallet(
   const tlsRoots = new Map(
     Object.entries(found.nodes).flatMap(([node, { 'tls-root': root }]) => (root === undefined ? [] : [[node, root]])),
   );
-  const { verifier } = found;
+  const verifier = typeof found.verifier === 'string' ? found.verifier : found.verifier?.program;
   const wallet = { name, threshold: found.threshold, nodes };
   return { wallet, places, tlsRoots, config: found, sharedBy, ...defined({ verifier }) };
 }

@@ -1,0 +1,81 @@
+import * as v from 'valibot';
+
+/** What `quorate.yaml` says about the backup of a node's share: its custodians, and where its copies go. */
+
+const path = v.pipe(v.string(), v.regex(/^[^\p{Cc}]{1,1000}$/u, 'a path'));
+
+export const regionName = v.pipe(
+  v.string(),
+  v.regex(/^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/, 'the name of a region: letters, digits, dots, dashes'),
+);
+
+const custodian = v.strictObject({
+  name: v.pipe(
+    v.string(),
+    v.maxLength(80),
+    v.transform((name) => name.normalize('NFC')),
+    v.regex(/^[\p{L}\p{N}][\p{L}\p{N}\p{M} .'@_-]*$/u, "a name of letters, digits, spaces and . ' @ _ -"),
+  ),
+  pgp: v.strictObject({
+    file: path,
+    fingerprint: v.pipe(
+      v.string(),
+      v.transform((text) => text.replace(/\s+/g, '').toUpperCase()),
+      v.regex(/^[0-9A-F]{40}$/, 'the full fingerprint: 40 hexadecimal digits'),
+    ),
+  }),
+  /** The key that signs this custodian's drills and remote receipts. */
+  ssh: v.optional(
+    v.strictObject({
+      fingerprint: v.pipe(v.string(), v.regex(/^SHA256:[A-Za-z0-9+/]{43}$/, 'as ssh-keygen -l prints it: SHA256:...')),
+    }),
+  ),
+});
+
+const copy = v.pipe(
+  v.union([path, v.strictObject({ folder: path, region: v.optional(regionName) })]),
+  v.transform((one): { folder: string; region?: string | undefined } =>
+    typeof one === 'string' ? { folder: one } : one,
+  ),
+);
+
+const MAX_CUSTODIANS = 32;
+const MAX_COPIES = 8;
+
+export const backupSchema = v.pipe(
+  v.strictObject({
+    /** With 1, a single custodian and a copy of the backup would be enough to read the share. */
+    threshold: v.pipe(v.number(), v.integer(), v.minValue(2)),
+    custodians: v.pipe(v.array(custodian), v.maxLength(MAX_CUSTODIANS)),
+    /** Folders that are neither on the node nor in its cluster. Without any, `shares backup --to` names them. */
+    copies: v.optional(v.pipe(v.array(copy), v.maxLength(MAX_COPIES)), []),
+  }),
+  v.check(
+    ({ threshold, custodians }) => threshold <= custodians.length,
+    'the threshold is larger than the number of custodians',
+  ),
+  v.check(
+    ({ custodians }) => areDistinct(custodians.flatMap(identitiesOf)),
+    'two custodians have the same name or the same key',
+  ),
+);
+
+export type BackupConfig = v.InferOutput<typeof backupSchema>;
+export type BackupCustodian = v.InferOutput<typeof custodian>;
+
+/** The values by which two entries are recognised as one person: the name, and each key. */
+export function identitiesOf({ name, pgp, ssh }: BackupCustodian): string[] {
+  return [pieceName(name), pgp.fingerprint, ...(ssh === undefined ? [] : [ssh.fingerprint])];
+}
+
+/** A custodian's name in file names: `Ann Example` is `ann-example`. */
+export function pieceName(name: string): string {
+  return name
+    .toLowerCase()
+    .replaceAll(/[^\p{L}\p{N}\p{M}]+/gu, '-')
+    .replaceAll(/^-|-$/g, '');
+}
+
+function areDistinct(values: readonly string[]): boolean {
+  return new Set(values).size === values.length;
+}
