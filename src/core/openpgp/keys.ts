@@ -3,6 +3,7 @@ import { createMessage, encrypt, generateKey, PacketList, PublicKey, readKey, re
 import { QuorateError } from '../errors.ts';
 import { looseText } from '../text.ts';
 import { blocksIn, decodeDense, isBinary } from './armour.ts';
+import { decryptWithPassphrase, encryptToKey, encryptWithPassphrase } from './encryption.ts';
 import { messageBytes } from './message.ts';
 import type { OpenPgp, PublicKeyFacts, PublicKeyOptions } from './openpgp.ts';
 import { decryptWithKeyFile, isLocked } from './secret-keys.ts';
@@ -27,7 +28,16 @@ const CURVES: Readonly<Record<string, string>> = {
 const PRIMARY_CURVES = new Set<string | undefined>(['ed25519Legacy', 'nistP256', 'nistP384', 'nistP521', undefined]);
 const PRIMARY_ALGORITHMS = new Set(['rsaEncryptSign', 'rsaSign', 'ecdsa', 'eddsaLegacy']);
 
-export const openPgp: OpenPgp = { messageBytes, checkPublicKey, discardedKey, decryptWithKeyFile, isLocked };
+export const openPgp: OpenPgp = {
+  messageBytes,
+  checkPublicKey,
+  discardedKey,
+  decryptWithKeyFile,
+  isLocked,
+  encryptToKey,
+  encryptWithPassphrase,
+  decryptWithPassphrase,
+};
 
 async function checkPublicKey(input: Uint8Array, options: PublicKeyOptions): Promise<PublicKeyFacts> {
   const key = await readOne(input);

@@ -30,6 +30,12 @@ export interface OpenPgp {
   checkPublicKey(input: Uint8Array, options: PublicKeyOptions): Promise<PublicKeyFacts>;
   /** A public key whose private half was wiped as soon as it was made: what is encrypted to it, nobody ever reads. */
   discardedKey(): Promise<PublicKeyFacts>;
+  /** Encrypts to a key that `checkPublicKey` has accepted. @returns the armoured message. */
+  encryptToKey(plaintext: Uint8Array, key: PublicKeyFacts): Promise<string>;
+  /** Encrypts as `gpg --symmetric` does, in a form that GnuPG 2.2 reads. @returns the binary message. */
+  encryptWithPassphrase(plaintext: Uint8Array, passphrase: Secret): Promise<Uint8Array>;
+  /** @returns the plaintext, which the caller wipes; undefined for a wrong passphrase or a damaged message. */
+  decryptWithPassphrase(message: Uint8Array, passphrase: Secret): Promise<Uint8Array | undefined>;
   /** Whether the secret key in this file wants a passphrase. @throws QuorateError `key-unusable`. */
   isLocked(keyFile: Uint8Array): Promise<boolean>;
   /**
