@@ -1,5 +1,4 @@
 import { existsSync } from 'node:fs';
-import { chmod, realpath, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { describeCluster, type Description } from '../adopt/description.ts';
 import { ceremonyNeeds } from '../adopt/needs.ts';
@@ -7,7 +6,7 @@ import type { Context } from '../../cli/context.ts';
 import { diffLines } from '../../core/documents/difference.ts';
 import { hasEntry } from '../../core/documents/append.ts';
 import { EXIT } from '../../core/errors.ts';
-import { readText, replaceFile, writeExclusive } from '../../core/files/files.ts';
+import { readText, rewriteFile, writeExclusive } from '../../core/files/files.ts';
 import { shownPath } from '../../core/layout.ts';
 import { DRILL, enrollCommands, type Outcome, outcomeLines } from './adopt/closing.ts';
 import { applyToCluster, type ClusterSide, compareCluster, requireRights } from './adopt/cluster-side.ts';
@@ -107,7 +106,7 @@ export const command = defineCommand({
           const { mount } = side.needs.role;
           const auth = { 'method': 'approle', mount, 'role-id': roleId, 'secret-id-file': basename(secretId) } as const;
           const now = await readText(configFile);
-          await rewrite(configFile, describeCluster(now, { ...description, peers: [], auth }));
+          await rewriteFile(configFile, describeCluster(now, { ...description, peers: [], auth }));
         }
       }
       await context.unwritten();
@@ -177,16 +176,8 @@ async function settleFile(
   if (check) return state;
   await agree(context, yes, `Write ${shownPath(cwd, configFile)}?`);
   if (before === undefined) await writeExclusive(configFile, after);
-  else await rewrite(configFile, after);
+  else await rewriteFile(configFile, after);
   return state;
-}
-
-/** Others may read it, and it may be a link into a repository: both stay so. */
-async function rewrite(file: string, text: string): Promise<void> {
-  const real = await realpath(file);
-  const { mode } = await stat(real);
-  await replaceFile(real, text);
-  await chmod(real, mode & 0o777);
 }
 
 /** @returns how many things are to be changed. */

@@ -1,4 +1,4 @@
-import { isCollection, isMap, isNode, isPair, parseDocument as parse } from 'yaml';
+import { isCollection, isMap, isNode, isPair, isScalar, parseDocument as parse } from 'yaml';
 import { renderYaml } from './document.ts';
 import { QuorateError } from '../errors.ts';
 
@@ -30,6 +30,15 @@ export function appendYaml(text: string, path: readonly string[], addition: obje
   const newline = text.indexOf('\n', whole);
   const [before, after] = newline < 0 ? [`${text}\n`, ''] : [text.slice(0, newline + 1), text.slice(newline + 1)];
   return `${before}${lines.join('\n')}\n${after}`;
+}
+
+/** `text` with another string at `path`, and every other byte unchanged; undefined where no plain value is there. */
+export function replaceYamlString(text: string, path: readonly string[], value: string): string | undefined {
+  const at = parse(text, { version: '1.2', schema: 'core' }).getIn(path, true);
+  if (!isScalar(at) || at.range === null || at.range === undefined) return undefined;
+  const [start] = at.range;
+  const end = start + text.slice(start, at.range[1]).trimEnd().length;
+  return `${text.slice(0, start)}'${value.replaceAll("'", "''")}'${text.slice(end)}`;
 }
 
 /** Whether the document says anything at `path`. */

@@ -85,6 +85,14 @@ export async function replaceFile(path: string, data: string | Uint8Array): Prom
   await syncFolder(dirname(path));
 }
 
+/** Replaces a file that people maintain. It keeps its mode, and a link to it stays a link. */
+export async function rewriteFile(file: string, text: string): Promise<void> {
+  const real = await promises.realpath(file);
+  const { mode } = await promises.stat(real);
+  await replaceFile(real, text);
+  await promises.chmod(real, mode & 0o777);
+}
+
 /**
  * Creates `path` with all of `data` or not at all: what dies half-way leaves nothing under that name.
  * @throws QuorateError as `createExclusive` does.
