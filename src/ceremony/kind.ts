@@ -1,6 +1,9 @@
 import type { GenericSchema } from 'valibot';
 import type { Policy } from '../config/config.ts';
+import type { OpenPgp } from '../core/openpgp/openpgp.ts';
 import type { Peer, Session } from '../vault/peer.ts';
+import type { Wallet } from '../wallet/shares/epochs.ts';
+import type { Node } from '../wallet/shares/ports.ts';
 import type { RemoteCustodians } from './remote/custodians.ts';
 import type { CeremonyTools } from './tools.ts';
 import type { People } from './people.ts';
@@ -21,6 +24,20 @@ export interface Cluster {
   readonly home?: string;
   /** The namespaces with seals of their own that quorate.yaml names. */
   readonly namespaces?: readonly string[];
+}
+
+export interface WalletNodeChoice {
+  readonly wallet: string;
+  readonly node: string;
+  readonly home?: string | undefined;
+}
+
+export interface WalletNode {
+  readonly wallet: Wallet;
+  readonly node: Node;
+  /** The name of the node's cluster in quorate.yaml. */
+  readonly cluster: string | undefined;
+  readonly openpgp: OpenPgp;
 }
 
 /** What a step runs with. Kinds know nothing of terminals, files outside the folder, or other programs. */
@@ -47,12 +64,14 @@ export interface Run {
   login(peer: Peer): Promise<Session>;
   /** The same cluster in a namespace with a seal of its own, and who holds the shares of that. */
   enter?(namespace: string): Promise<Pick<Run, 'cluster' | 'login' | 'roster' | 'otherRosters'>>;
+  /** This machine as a node of a wallet, logged in as that node. It is opened once, and closed when the command ends. */
+  readonly walletNode?: (choice: WalletNodeChoice) => Promise<WalletNode>;
 }
 
 /** What a preflight looks with. */
 export type PreflightRun = Pick<
   Run,
-  'cluster' | 'policy' | 'tools' | 'signal' | 'login' | 'roster' | 'enter' | 'remote' | 'scriptFolder'
+  'cluster' | 'policy' | 'tools' | 'signal' | 'login' | 'roster' | 'enter' | 'remote' | 'scriptFolder' | 'walletNode'
 >;
 
 /** A numbered step of the printed script. `check` prints the list, `run` executes it, `resume` asks `done`. */

@@ -48,6 +48,10 @@ const KINDS = {
     summary: 'restore a sealed cluster from a snapshot after a failed rotation',
     load: async () => (await import('./kinds/recover.ts')).recover,
   },
+  'restore-share': {
+    summary: "restore an MPC node's share from its backup, with the backup's custodians",
+    load: async () => (await import('./kinds/restore-share.ts')).restoreShareKind,
+  },
 } as const satisfies Record<string, KindEntry>;
 
 type KindName = keyof typeof KINDS;

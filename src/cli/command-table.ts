@@ -275,29 +275,56 @@ export const COMMANDS: Readonly<Record<string, Entry>> = {
   },
   'shares': {
     group: 'MPC wallets',
-    summary: 'Store, verify and refresh the key shares of MPC nodes',
+    summary: 'Store, refresh and back up the key shares of MPC nodes',
     commands: {
-      setup: {
+      'setup': {
         summary: 'Create the mounts, policies and logins of the nodes',
         load: () => import('../wallet/commands/shares/setup.ts'),
       },
-      enroll: {
+      'enroll': {
         summary: "Create a node's signing key, and show what to pin",
         load: () => import('../wallet/commands/shares/enroll.ts'),
       },
-      put: { summary: "Encrypt and store this node's share", load: () => import('../wallet/commands/shares/put.ts') },
-      list: {
+      'put': { summary: "Encrypt and store this node's share", load: () => import('../wallet/commands/shares/put.ts') },
+      'list': {
         summary: 'List the wallets, and the epoch of each',
         load: () => import('../wallet/commands/shares/list.ts'),
       },
-      status: { summary: 'Show what every node has stated', load: () => import('../wallet/commands/shares/status.ts') },
-      verify: {
-        summary: 'Verify signatures, commit records and commitments',
+      'status': {
+        summary: 'Show the epochs, and which losses a wallet survives',
+        load: () => import('../wallet/commands/shares/status.ts'),
+      },
+      'verify': {
+        summary: "Verify the stores, or a node's share and backup",
         load: () => import('../wallet/commands/shares/verify.ts'),
       },
-      refresh: {
+      'refresh': {
         summary: 'Bring the nodes to the next epoch',
         load: () => import('../wallet/commands/shares/refresh.ts'),
+      },
+      'confirm': {
+        summary: 'Prove that new shares sign, and retire the old ones',
+        load: () => import('../wallet/commands/shares/confirm.ts'),
+      },
+      'revert': {
+        summary: 'Go back to the shares of an earlier epoch',
+        load: () => import('../wallet/commands/shares/revert.ts'),
+      },
+      'backup': {
+        summary: "Back this node's share up to its custodians",
+        load: () => import('../wallet/commands/shares/backup.ts'),
+      },
+      'drill': {
+        summary: 'Prove that a custodian can open their piece of a backup',
+        load: () => import('../wallet/commands/shares/drill.ts'),
+      },
+      'restore': {
+        summary: "Restore this node's share with its custodians",
+        load: () => import('../wallet/commands/shares/restore.ts'),
+      },
+      'replace-key': {
+        summary: 'Pin a new signing key for a node',
+        load: () => import('../wallet/commands/shares/replace-key.ts'),
       },
     },
   },

@@ -122,6 +122,8 @@ export const ERROR_CODES = {
   'epoch-uncommitted': EXIT.unverified,
   'epoch-conflict': EXIT.unverified,
   'state-missing': EXIT.unverified,
+  'backup-missing': EXIT.unverified,
+  'backup-invalid': EXIT.unverified,
   'separation-broken': EXIT.unverified,
   'separation-unproved': EXIT.unverified,
   'hsm-key-unfit': EXIT.unverified,

@@ -2,6 +2,7 @@ import type { InitScript } from '../ceremony/kinds/init/script.ts';
 import { type MigrateSealScript, SHAMIR } from '../ceremony/kinds/migrate-seal/script.ts';
 import { custodiansOf, loadScript } from '../ceremony/load.ts';
 import type { CommonScript } from '../ceremony/script.ts';
+import { QuorateError } from '../core/errors.ts';
 import { readTemplate } from '../core/files/templates.ts';
 
 export interface ScriptFile {
@@ -32,6 +33,11 @@ export async function loadAgenda(given: ScriptFile | undefined): Promise<Agenda>
   const init = (await loadScript(template.text, template.file)).script as InitScript;
   if (given === undefined) return { init, isOwnInit: false };
   const { namespace, ...script } = (await loadScript(given.text, given.file)).script;
+  if (script.ceremony === 'restore-share') {
+    throw new QuorateError('usage', 'a restore-share script needs a real backup, so it cannot be rehearsed', {
+      hint: 'Run it on the node with trial: true, which stores nothing, or try quorate rehearse --scenario wallet.',
+    });
+  }
   if (script.ceremony !== 'init')
     return { init: { ...init, people: [] }, isOwnInit: false, ceremony: script, namespace };
   const own = script as InitScript;

@@ -26,6 +26,6 @@ export function progressTable(peers: ShareRequest['peers'], label = 'shares'): s
 
 /** What the ceremony is about, in one line: `prod-eu   3 peers   threshold 3 of 5`. */
 export function headLine({ cluster, peers, needed, shares }: ShareRequest): string {
-  const count = counted(peers.length, 'peer', 'peers');
-  return [cluster, count, `threshold ${needed}${shares === undefined ? '' : ` of ${shares}`}`].join('   ');
+  const count = peers.length === 0 ? [] : [counted(peers.length, 'peer', 'peers')];
+  return [cluster, ...count, `threshold ${needed}${shares === undefined ? '' : ` of ${shares}`}`].join('   ');
 }

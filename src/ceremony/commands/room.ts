@@ -48,9 +48,8 @@ export function createRoom(context: Context, programs: Programs, options: RoomOp
       output.say();
     }
     headed = true;
-    for (const line of progressTable(request.peers)) output.say(line);
-    output.say();
-    const which = (request.wanted ?? 'the shares').replace(/^the /, '').replace(/shares$/, 'share');
+    if (request.peers.length > 0) for (const line of [...progressTable(request.peers), '']) output.say(line);
+    const which = (request.wanted ?? 'the shares').replace(/^the /, '').replace(/(share|piece)s$/, '$1');
     const number = `${which.replace(/^./, (letter) => letter.toUpperCase())} ${Math.min(request.given + 1, request.needed)} of ${request.needed}`;
     for (;;) {
       const who = await askWho(request, number);

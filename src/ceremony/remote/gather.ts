@@ -36,6 +36,8 @@ interface Gathering {
   /** Whose receipts count; the roster's holders when left out. */
   readonly signers?: readonly Signer[];
   look(held: readonly ReceiptBody[]): Promise<Standing>;
+  /** One more check of a genuine receipt before it is kept. Its error refuses the receipt. */
+  readonly admit?: (receipt: ReceiptBody) => Promise<void>;
 }
 
 interface Gathered {
@@ -83,7 +85,7 @@ export async function gather(run: Run, remote: RemoteCustodians, gathering: Gath
     }
     const text = over && Date.now() - overAt > LOST_AFTER ? null : await remote.next(POLL);
     if (text === undefined) continue;
-    if (text !== null) await take(run, remote, invitation, signers, held, text);
+    if (text !== null) await take(run, remote, invitation, { ...gathering, signers }, held, text);
     else if (over) return await giveUp(run, held, missing);
     else return { kind: 'nobody', receipts: held };
   }
@@ -118,7 +120,7 @@ async function take(
   run: Run,
   remote: RemoteCustodians,
   invitation: Invitation,
-  signers: readonly Signer[],
+  { signers, admit }: Gathering & { readonly signers: readonly Signer[] },
   held: ReceiptBody[],
   text: string,
 ): Promise<void> {
@@ -134,6 +136,7 @@ async function take(
       return;
     }
     const { ssh = '' } = checkReceipt(run, invitation, signers, held, receipt, key);
+    await admit?.(receipt.body);
     await keepReceipt(run, receipt, ssh);
     held.push(receipt.body);
     run.people.say(`  receipt of ${who}: ${answerLines(receipt.body).join('; ')}`);

@@ -64,6 +64,8 @@ const body = v.strictObject({
   /** Of the reply to the last share of a root token: worth nothing without the one-time pad. */
   encoded: v.optional(v.pipe(v.string(), v.maxLength(200), v.regex(/^[A-Za-z0-9+/]+={0,2}$/))),
   proof: v.optional(v.strictObject({ salt: v.pipe(v.string(), v.regex(/^[0-9a-f]{32}$/)), ciphertext: digest })),
+  /** A piece of a backup, which only the invitation's recipient key opens. */
+  piece: v.optional(v.strictObject({ enc: base64, ciphertext: base64 })),
 });
 
 export type ReceiptBody = v.InferOutput<typeof body>;
@@ -118,6 +120,7 @@ export function mayCount({ said }: ReceiptBody): boolean {
 export function answerLines({ said, give }: ReceiptBody): readonly string[] {
   return said.map(({ peer, answer, progress, why }) => {
     if (answer === 'elsewhere') {
+      if (give === 'backup-piece') return `matches the manifest; encrypted to ${peer}`;
       return give === 'proof' ? 'decrypted on their own machine' : 'matches the roster; not sent';
     }
     const word = { again: 'counted before', opening: 'has its shares, and joins' }[answer as string] ?? answer;

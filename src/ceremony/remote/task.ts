@@ -32,6 +32,16 @@ export const taskSchema = v.variant('give', [
   v.strictObject({ give: v.literal('nothing'), nonce }),
   /** To nobody: an issued share is decrypted on its holder's machine. */
   v.strictObject({ give: v.literal('proof'), nonce, messages: v.pipe(v.array(message), v.minLength(1)) }),
+  /** A piece of a share's backup, encrypted to a key that the restoring node holds in memory for this invitation. */
+  v.strictObject({
+    give: v.literal('backup-piece'),
+    nonce,
+    recipient: v.pipe(v.string(), v.maxLength(200)),
+    /** The node's signature of the nonce, the recipient and the manifest. */
+    signature: v.pipe(v.string(), v.base64()),
+    manifest: v.strictObject({ text: v.string(), signature: v.string() }),
+    messages: v.pipe(v.array(message), v.minLength(1)),
+  }),
 ]);
 
 export type Task = v.InferOutput<typeof taskSchema>;

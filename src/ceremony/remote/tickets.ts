@@ -112,6 +112,7 @@ function rulesOf(
       return seal === undefined ? [] : [...looking, unsealing(`${seal}/unseal`)];
     case 'nothing':
     case 'proof':
+    case 'backup-piece':
       return looking;
   }
 }

@@ -1,4 +1,6 @@
 import { defined } from '../../core/defined.ts';
+import type { Wallet } from '../shares/epochs.ts';
+
 /** What a unit file or a manifest is filled in with for one node of a wallet. Nothing secret is in it. */
 export interface NodeDeployment {
   readonly wallet: string;
@@ -6,6 +8,7 @@ export interface NodeDeployment {
   readonly threshold: number;
   /** Every node's pinned signing key, by name. */
   readonly signingKeys: ReadonlyMap<string, string>;
+  readonly safeguards?: Pick<Wallet, 'formerKeys' | 'backups' | 'publicKey' | 'verifier'>;
   /** Those of all peers of its cluster. */
   readonly addresses: readonly string[];
   /** Every node's root certificate, by name, where the nodes talk to each other by TLS with them. */
@@ -35,9 +38,21 @@ export function nodeEnvironment(deployment: NodeDeployment): Readonly<Record<str
     QUORATE_THRESHOLD: threshold.toString(),
     QUORATE_SIGNING_KEYS: words(signingKeys),
     ...(tlsRoots === undefined ? {} : { QUORATE_TLS_ROOTS: words(tlsRoots) }),
+    ...safeguardVariables(deployment),
     QUORATE_MOUNT: mount,
     ...defined({ QUORATE_CLUSTER_ID: clusterId }),
     BAO_ADDR: addresses.join(' '),
     ...defined({ BAO_NAMESPACE: namespace }),
   };
+}
+
+function safeguardVariables({ safeguards = {} }: NodeDeployment): Readonly<Record<string, string>> {
+  const { formerKeys = [], backups = new Map<string, undefined>(), publicKey = '', verifier } = safeguards;
+  const variables = {
+    QUORATE_FORMER_SIGNING_KEYS: formerKeys.map(({ node, lastEpoch, key }) => `${node}=${lastEpoch}:${key}`).join(' '),
+    QUORATE_BACKUP_NODES: [...backups.keys()].join(' '),
+    QUORATE_PUBLIC_KEY: publicKey,
+    QUORATE_SHARE_VERIFIER: verifier?.readsShare === true ? verifier.program : '',
+  };
+  return Object.fromEntries(Object.entries(variables).filter(([, value]) => value !== ''));
 }

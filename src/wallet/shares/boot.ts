@@ -1,14 +1,33 @@
 import { defined } from '../../core/defined.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { type CommitmentCheck, verifyCommitment } from './commitment.ts';
+import { challengeOf, missingBackups, publishConfirmed, unconfirmedNodes } from './confirmation.ts';
 import type { Header } from './envelope.ts';
-import { COMMIT, type EpochView, type Published, viewOf, type Wallet, type WalletView } from './epochs.ts';
-import { acknowledge, allAcknowledged } from './node.ts';
-import { followed, readOwn, rememberCommitted } from './node-state.ts';
+import {
+  allAcknowledged,
+  type EpochView,
+  previousEpoch,
+  type Published,
+  viewOf,
+  type Wallet,
+  type WalletView,
+} from './epochs.ts';
+import { followed, rememberCommitted, requireCommitted, stateOf } from './node-state.ts';
+import { publishAcknowledged, withOwnShare } from './own-share.ts';
 import type { Node, NodeState } from './ports.ts';
-import { readStatement } from './statement.ts';
 
 /** One share as it is handed over. The receiver wipes it. */
+export interface BootedShare {
+  readonly epoch: number;
+  readonly header: Header;
+  readonly share: Uint8Array;
+  readonly commitment: CommitmentCheck;
+  /** The index of every node, by name. */
+  readonly indexes: Readonly<Record<string, Header['index']>>;
+  /** The message of the epoch's test signature, in hexadecimal. */
+  readonly challenge: string;
+}
+
 export interface BootedShare {
   readonly epoch: number;
   readonly header: Header;
@@ -44,12 +63,7 @@ export async function bootNode(wallet: Wallet, node: Node, missing: MissingState
   const remembered = await node.state.read();
   const state = remembered ?? assumedState(wallet, node.name, known, missing);
   const view = followed(wallet, state, known);
-  const current = view.epochs.get(view.committed);
-  if (current?.commit === undefined) {
-    throw new QuorateError('epoch-uncommitted', `${wallet.name} has no committed epoch yet`, {
-      hint: 'First stage the share of every node with quorate shares put, then run quorate shares refresh.',
-    });
-  }
+  const current = requireCommitted(wallet, view);
   try {
     return await start(wallet, node, view, current);
   } catch (error) {
@@ -61,8 +75,8 @@ export async function bootNode(wallet: Wallet, node: Node, missing: MissingState
   }
 }
 
-function epochBefore({ epochs }: WalletView, { commit }: EpochView): EpochView | undefined {
-  const before = commit === undefined ? undefined : epochs.get(readStatement(COMMIT, commit).previous);
+function epochBefore({ epochs }: WalletView, current: EpochView): EpochView | undefined {
+  const before = epochs.get(previousEpoch(current));
   return before?.commit === undefined ? undefined : before;
 }
 
@@ -70,12 +84,20 @@ async function start(wallet: Wallet, node: Node, view: WalletView, current: Epoc
   const shares: [BootedShare, ...BootedShare[]] = [await boot(wallet, node, current)];
   try {
     const before = epochBefore(view, current);
-    if (!allAcknowledged(wallet, current) && before !== undefined) shares.push(await boot(wallet, node, before));
-    // Durable before a share is handed over: from then on an older epoch is refused.
-    if ((await node.state.read())?.committed !== current.epoch) {
-      await node.state.exclusively(() => rememberCommitted(wallet, node, current));
+    if (!allAcknowledged(wallet, current) && before !== undefined) {
+      // A node that was restored has only the committed epoch.
+      await boot(wallet, node, before).then(
+        (share) => shares.push(share),
+        (error: unknown) => {
+          if (!isQuorateError(error, 'share-undecryptable')) throw error;
+        },
+      );
     }
-    const unacknowledged = await acknowledgeLate(wallet, node, current);
+    const isUnconfirmed = unconfirmedNodes(wallet, view, current).includes(node.name);
+    const isChecked = shares[0].commitment === 'checked';
+    await remember(wallet, node, current, isUnconfirmed && !isChecked);
+    const confirms = isUnconfirmed && isChecked && missingBackups(wallet, current).length === 0;
+    const unacknowledged = await acknowledgeLate(wallet, node, current, confirms);
     return { shares, ...defined({ unacknowledged }) };
   } catch (error) {
     for (const { share } of shares) share.fill(0);
@@ -83,21 +105,38 @@ async function start(wallet: Wallet, node: Node, view: WalletView, current: Epoc
   }
 }
 
-async function boot(wallet: Wallet, node: Node, epoch: EpochView): Promise<BootedShare> {
-  const { share, header } = await readOwn(wallet, node, epoch.epoch, epoch);
-  try {
-    return { epoch: epoch.epoch, header, share, commitment: await verifyCommitment(header, share) };
-  } catch (error) {
-    share.fill(0);
-    throw error;
-  }
+/** The state is on disk before a share is handed over: from then on an older epoch is refused. */
+async function remember(wallet: Wallet, node: Node, current: EpochView, awaitsSignature: boolean): Promise<void> {
+  const state = await node.state.read();
+  if (state?.committed === current.epoch && (!awaitsSignature || state.booted === current.epoch)) return;
+  await node.state.exclusively(async () => {
+    await rememberCommitted(wallet, node, current);
+    if (awaitsSignature) await node.state.write({ ...(await stateOf(node)), booted: current.epoch });
+  });
 }
 
-/** The acknowledgement may come later: a store that takes no writes is no reason not to start. */
-async function acknowledgeLate(wallet: Wallet, node: Node, current: EpochView): Promise<QuorateError | undefined> {
+function boot(wallet: Wallet, node: Node, view: EpochView): Promise<BootedShare> {
+  return withOwnShare(wallet, node, view, async ({ header, share }) => ({
+    epoch: view.epoch,
+    header,
+    commitment: await verifyCommitment(header, share),
+    indexes: Object.fromEntries([...view.staged].map(([name, staged]) => [name, staged.header.index])),
+    challenge: challengeOf(view),
+    share: Uint8Array.from(share),
+  }));
+}
+
+/** The acknowledgement may come later: a store that takes no writes, or a lost signing key, is no reason not to start. */
+async function acknowledgeLate(
+  wallet: Wallet,
+  node: Node,
+  current: EpochView,
+  confirms: boolean,
+): Promise<QuorateError | undefined> {
   if (current.acknowledged.has(node.name)) return undefined;
   try {
-    await acknowledge(wallet, node, current);
+    await publishAcknowledged(wallet, node, current);
+    if (confirms) await publishConfirmed(wallet, node, current, { type: 'commitment' });
     return undefined;
   } catch (error) {
     if (isQuorateError(error)) return error;

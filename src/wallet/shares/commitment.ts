@@ -38,7 +38,8 @@ export async function verifyPublic(header: Public): Promise<string | undefined> 
     : publicOn((await import('@noble/curves/ed25519.js')).ed25519.Point, header);
 }
 
-function isChecked(scheme: string): boolean {
+/** Whether quorate checks the shares of a scheme itself. */
+export function isChecked(scheme: string): boolean {
   return CHECKED.some((one) => one === scheme);
 }
 
@@ -100,7 +101,16 @@ function pointsOf<P extends Point<P>>(curve: Curve<P>, { threshold, commitment }
 }
 
 /** Horner's rule from the highest coefficient down. */
-function publicShare<P extends Point<P>>(curve: Curve<P>, points: readonly P[], index: number): P {
+function publicShare<P extends Point<P>>(curve: Curve<P>, points: readonly P[], index: Header['index']): P {
+  if (BigInt(index) === 0n || BigInt(index) >= curve.Fn.ORDER) {
+    throw new QuorateError(
+      'commitment-mismatch',
+      'the index of a Feldman share must be above 0 and below the group order',
+      {
+        hint: 'Give the x-coordinate of the share. A library that counts parties from 0 usually evaluates at the id plus 1.',
+      },
+    );
+  }
   return points.reduceRight(
     (sum, point) => (sum.equals(curve.ZERO) ? sum : sum.multiply(BigInt(index))).add(point),
     curve.ZERO,

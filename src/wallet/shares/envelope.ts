@@ -5,7 +5,21 @@ import { type Opener, sealTo } from './hpke.ts';
 import { base64Schema, epochSchema, hashSchema, nameSchema, readStatement, statementText } from './statement.ts';
 
 /** The commitment schemes whose shares quorate checks itself; any other name is for a verifier program. */
-const schemeSchema = v.pipe(v.string(), v.regex(/^[a-z0-9][a-z0-9.-]{0,31}$/));
+export const schemeSchema = v.pipe(v.string(), v.regex(/^[a-z0-9][a-z0-9.-]{0,31}$/));
+export const runSchema = v.pipe(v.string(), v.regex(/^[A-Za-z0-9._:-]{1,128}$/));
+export const pointSchema = v.pipe(v.string(), v.regex(/^(?:[0-9a-f]{2}){1,128}$/));
+export const MAX_POINTS = 255;
+
+/** Larger indexes are decimal strings, because JSON numbers lose digits. Each index has one spelling. */
+export const MAX_NUMERIC_INDEX = 65_535;
+export const MAX_INDEX = 2n ** 256n - 1n;
+const indexSchema = v.union([
+  v.pipe(v.number(), v.integer(), v.minValue(0), v.maxValue(MAX_NUMERIC_INDEX)),
+  v.pipe(
+    v.string(),
+    v.check((text) => /^[1-9]\d{4,77}$/.test(text) && BigInt(text) > MAX_NUMERIC_INDEX && BigInt(text) <= MAX_INDEX),
+  ),
+]);
 
 /**
  * What is public about one node's share of one epoch, and bound to its ciphertext as associated data.
@@ -19,10 +33,14 @@ export const headerSchema = v.strictObject({
   previous: v.pipe(v.number(), v.integer(), v.minValue(0), v.maxValue(2 ** 32 - 1)),
   scheme: schemeSchema,
   threshold: v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(255)),
-  /** The node's x-coordinate in the scheme, from 1. */
-  index: v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(65_535)),
+  /** The node's x-coordinate or party id in the scheme. */
+  index: indexSchema,
   /** The scheme's public commitment, the same for all nodes of an epoch: points in hexadecimal, constant term first. */
-  commitment: v.pipe(v.array(v.pipe(v.string(), v.regex(/^(?:[0-9a-f]{2}){1,128}$/))), v.maxLength(255)),
+  commitment: v.pipe(v.array(pointSchema), v.maxLength(MAX_POINTS)),
+  /** The run of the MPC protocol that produced the share, the same on all nodes. */
+  run: v.exactOptional(runSchema),
+  /** The earlier epoch whose share this is, when the nodes go back to it. */
+  from: v.exactOptional(epochSchema),
   hash: hashSchema,
 });
 
@@ -39,10 +57,17 @@ export const SHARE = {
   }),
 } as const;
 
-/** The largest share, in bytes: a KV value holds two envelopes and stays under the server's limit of 1 MiB. */
-export const LARGEST_SHARE = 256 << 10;
+export const MAX_SHARE_BYTES = 4 << 20;
 const SALT_LENGTH = 32;
 const INFO = new TextEncoder().encode(SHARE.format);
+
+/** @throws QuorateError `share-invalid` for a share that is empty or too large. */
+export function assertShareSize({ length }: Uint8Array): void {
+  if (length > 0 && length <= MAX_SHARE_BYTES) return;
+  throw new QuorateError('share-invalid', `a key share has 1 to ${MAX_SHARE_BYTES} bytes, and this one has ${length}`, {
+    hint: 'Check that the program succeeded, and that this is the right file or file descriptor.',
+  });
+}
 
 /**
  * Encrypts `share` to the node's key of its epoch.
@@ -50,47 +75,58 @@ const INFO = new TextEncoder().encode(SHARE.format);
  * @throws QuorateError `share-invalid` (empty, too large), `key-unusable`.
  */
 export async function sealShare(share: Uint8Array, header: Omit<Header, 'hash'>, key: string): Promise<string> {
-  if (share.length === 0 || share.length > LARGEST_SHARE) {
-    throw new QuorateError('share-invalid', `a key share has 1 to ${LARGEST_SHARE} bytes`, {
-      hint: `This one has ${share.length}. Is it the right file or file descriptor?`,
-    });
-  }
-  const plaintext = new Uint8Array(SALT_LENGTH + share.length);
+  assertShareSize(share);
+  const salted = new Uint8Array(SALT_LENGTH + share.length);
   try {
-    plaintext.set(randomBytes(SALT_LENGTH));
-    plaintext.set(share, SALT_LENGTH);
-    const whole: Header = { ...header, hash: sha256(plaintext) };
-    const { enc, ciphertext } = await sealTo(key, plaintext, INFO, headerBytes(whole));
-    return statementText(SHARE, { header: whole, key, enc: base64(enc), ciphertext: base64(ciphertext) });
+    salted.set(randomBytes(SALT_LENGTH));
+    salted.set(share, SALT_LENGTH);
+    return await sealSalted(salted, { ...header, hash: sha256(salted) }, key);
   } finally {
-    plaintext.fill(0);
+    salted.fill(0);
   }
 }
 
+/** Encrypts a share that has its salt already, as a backup holds it. @throws QuorateError as `assertSaltedShare`. */
+export async function sealSalted(salted: Uint8Array, header: Header, key: string): Promise<string> {
+  assertSaltedShare(salted, header);
+  const { enc, ciphertext } = await sealTo(key, salted, INFO, headerBytes(header));
+  return statementText(SHARE, { header, key, enc: base64(enc), ciphertext: base64(ciphertext) });
+}
+
 /**
- * Decrypts an envelope. Whether its node signed it is for the caller to have checked.
- * @returns the share, which the caller wipes.
+ * Decrypts an envelope. The caller has checked that its node signed it.
+ * @returns the salt and the share, which the caller wipes.
  * @throws QuorateError `statement-invalid`, `share-undecryptable`, `share-invalid` (its hash does not fit).
  */
-export async function openShare(text: string, opener: Opener): Promise<Uint8Array> {
+export async function openSalted(text: string, opener: Opener): Promise<Uint8Array> {
   const { header, key, enc, ciphertext } = readStatement(SHARE, text);
   if (key !== opener.key) {
     throw new QuorateError('share-undecryptable', 'the key share was encrypted for another key', {
-      hint: `It is of ${header.wallet}, epoch ${header.epoch}. Is this the right node, with the keys of that epoch?`,
+      hint: `It is of ${header.wallet}, epoch ${header.epoch}. Check that this is the right node, with that epoch's key.`,
     });
   }
   const sealed = { enc: bytes(enc), ciphertext: bytes(ciphertext) };
-  const plaintext = await opener.open(sealed, INFO, headerBytes(header));
+  const salted = await opener.open(sealed, INFO, headerBytes(header));
   try {
-    if (plaintext.length <= SALT_LENGTH || sha256(plaintext) !== header.hash) {
-      throw new QuorateError('share-invalid', 'the key share does not match its header', {
-        hint: 'The program that encrypted it is broken. Do not start the node with it: refresh the wallet’s shares.',
-      });
-    }
-    return Uint8Array.from(plaintext.subarray(SALT_LENGTH)); // a copy, also where an opener gave a Buffer
-  } finally {
-    plaintext.fill(0);
+    assertSaltedShare(salted, header);
+    return salted;
+  } catch (error) {
+    salted.fill(0);
+    throw error;
   }
+}
+
+/** The share within its salted form. A view: wiping the salted form wipes it too. */
+export function withoutSalt(salted: Uint8Array): Uint8Array {
+  return salted.subarray(SALT_LENGTH);
+}
+
+/** @throws QuorateError `share-invalid` unless these are the salt and the share that the header names. */
+export function assertSaltedShare(salted: Uint8Array, header: Header): void {
+  if (salted.length > SALT_LENGTH && sha256(salted) === header.hash) return;
+  throw new QuorateError('share-invalid', 'the key share does not match its header', {
+    hint: 'The program that encrypted it is broken. Do not start the node with it.',
+  });
 }
 
 /** SHA-256 of a statement's text, in hexadecimal: how other statements name it. */
@@ -98,7 +134,7 @@ export function hashOf(text: string): string {
   return createHash('sha256').update(text, 'utf8').digest('hex');
 }
 
-function sha256(data: Uint8Array): string {
+export function sha256(data: Uint8Array): string {
   return createHash('sha256').update(data).digest('hex');
 }
 

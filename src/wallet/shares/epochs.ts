@@ -1,17 +1,16 @@
 import * as v from 'valibot';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
-import { hashOf, headerSchema, type Header } from './envelope.ts';
+import { hashOf, headerSchema, type Header, pointSchema } from './envelope.ts';
 import type { PinnedKey } from './signing.ts';
 import {
   epochSchema,
   hashSchema,
-  isSignedBy,
+  isSignedWith,
   nameSchema,
   readSigned,
   readStatement,
   type Signed,
   signedSchema,
-  type StatementKind,
 } from './statement.ts';
 
 /** "My share of this epoch is stored under this hash, and I can read it." */
@@ -47,24 +46,76 @@ export const ACKNOWLEDGED = {
   schema: v.strictObject({ wallet: nameSchema, epoch: epochSchema, commit: hashSchema }),
 } as const;
 
-/** "I have destroyed my private key of this epoch." */
+/** "I have destroyed my private keys of this epoch and of all earlier ones." */
 export const RETIRED = {
   format: 'quorate-retired/1',
   schema: v.strictObject({ wallet: nameSchema, epoch: epochSchema }),
 } as const;
 
+const plainText = (length: number): v.GenericSchema<string> =>
+  v.pipe(v.string(), v.minLength(1), v.maxLength(length), v.regex(/^[^\p{C}\u2028\u2029]*$/u));
+export const decisionSchema = v.strictObject({
+  type: v.literal('decision'),
+  by: plainText(80),
+  reason: plainText(400),
+  time: v.pipe(v.string(), v.isoTimestamp()),
+});
+
+/** The reason to believe that an epoch's shares belong together, and to the wallet's key. */
+const evidenceSchema = v.variant('type', [
+  v.strictObject({ type: v.literal('commitment') }),
+  v.strictObject({ type: v.literal('verifier') }),
+  v.strictObject({
+    type: v.literal('signature'),
+    algorithm: v.picklist(['ed25519', 'ecdsa', 'bip340']),
+    signature: pointSchema,
+  }),
+  decisionSchema,
+]);
+export type Evidence = v.InferOutput<typeof evidenceSchema>;
+
+/** "I have this evidence, all backups are reported, and I have read my share again since." */
+export const CONFIRMED = {
+  format: 'quorate-confirmed/1',
+  schema: v.strictObject({ wallet: nameSchema, epoch: epochSchema, commit: hashSchema, evidence: evidenceSchema }),
+} as const;
+
+/** "I have read these copies of the backup of my share back." */
+export const BACKED_UP = {
+  format: 'quorate-backed-up/1',
+  schema: v.strictObject({
+    wallet: nameSchema,
+    epoch: epochSchema,
+    commit: hashSchema,
+    manifest: hashSchema,
+    /** The hash of the threshold and the custodians, so that a changed list is noticed. */
+    custodians: hashSchema,
+    copies: v.array(v.strictObject({ offDisk: v.boolean(), region: v.exactOptional(plainText(64)) })),
+  }),
+} as const;
+export type BackupReport = v.InferOutput<typeof BACKED_UP.schema>;
+
+/** "I cannot read my share of this epoch", or, after a restore, "I can again". The highest `sequence` counts. */
+export const READABLE = {
+  format: 'quorate-readable/1',
+  schema: v.strictObject({ wallet: nameSchema, epoch: epochSchema, sequence: epochSchema, readable: v.boolean() }),
+} as const;
+
 export const KINDS = {
-  staged: STAGED,
-  commit: COMMIT,
-  abandoned: ABANDONED,
-  acknowledged: ACKNOWLEDGED,
-  retired: RETIRED,
+  'staged': STAGED,
+  'commit': COMMIT,
+  'abandoned': ABANDONED,
+  'acknowledged': ACKNOWLEDGED,
+  'retired': RETIRED,
+  'confirmed': CONFIRMED,
+  'backed-up': BACKED_UP,
+  'readable': READABLE,
 };
 export type Kind = keyof typeof KINDS;
 
 /** A signed statement as the stores hold it; every store's list grows towards the union of all. */
 export const publishedSchema = v.strictObject({
-  kind: v.picklist(['staged', 'commit', 'abandoned', 'acknowledged', 'retired']),
+  kind: v.picklist(Object.keys(KINDS) as Kind[]),
   ...signedSchema.entries,
 });
 export type Published = v.InferOutput<typeof publishedSchema>;
@@ -75,6 +126,30 @@ export interface Wallet {
   readonly threshold: number;
   /** The nodes' signing keys, by name. */
   readonly nodes: ReadonlyMap<string, PinnedKey>;
+  readonly formerKeys?: readonly FormerKey[];
+  /** The nodes that must have a backup, each with the hash of its custodians where this machine knows them. */
+  readonly backups?: ReadonlyMap<string, string | undefined>;
+  /** The key that owns the funds, in hexadecimal, where it is pinned. */
+  readonly publicKey?: string;
+  readonly verifier?: { readonly program: string; readonly readsShare: boolean };
+}
+
+/** A signing key that was replaced. It counts for statements about epochs up to its last one. */
+export interface FormerKey {
+  readonly node: string;
+  readonly key: PinnedKey;
+  readonly lastEpoch: number;
+}
+
+/** Whether the statement's node signed it, with a key that counts for the epoch. */
+export function isSignedByNode(wallet: Wallet, format: string, signed: Signed, epoch: number): boolean {
+  if (!wallet.nodes.has(signed.node)) return false;
+  return (
+    isSignedWith(format, signed, wallet.nodes.get(signed.node)) ||
+    (wallet.formerKeys ?? []).some(
+      ({ node, key, lastEpoch }) => node === signed.node && epoch <= lastEpoch && isSignedWith(format, signed, key),
+    )
+  );
 }
 
 export interface EpochView {
@@ -85,6 +160,10 @@ export interface EpochView {
   readonly abandoned: ReadonlySet<string>;
   readonly acknowledged: ReadonlySet<string>;
   readonly retired: ReadonlySet<string>;
+  readonly confirmed: ReadonlyMap<string, Evidence>;
+  readonly backups: ReadonlyMap<string, readonly BackupReport[]>;
+  /** Each node's last report on whether it can read its share; most nodes never need to make one. */
+  readonly readable: ReadonlyMap<string, { readonly sequence: number; readonly readable: boolean }>;
   /**
    * Who signed what excludes what they also signed: their key is stolen, or their state or store was rolled back. Such an
    * epoch is never signed; the record of one that was committed before anybody knew holds, because nodes may run on it.
@@ -118,6 +197,31 @@ export function viewOf(wallet: Wallet, statements: readonly Published[]): Wallet
   return { epochs, committed, rejected };
 }
 
+/** Whether every node holds the commit record. */
+export function allAcknowledged(wallet: Wallet, epoch: EpochView): boolean {
+  return [...wallet.nodes.keys()].every((name) => epoch.acknowledged.has(name));
+}
+
+/** Whether a node has reported that it cannot read its share of the epoch. */
+export function isLost({ readable }: EpochView, node: string): boolean {
+  return readable.get(node)?.readable === false;
+}
+
+/** Whether no honest node signs the epoch's commit record any more: a node abandoned it, or contradicted itself. */
+export function isHopeless({ commit, abandoned, contradicted }: EpochView): boolean {
+  return commit === undefined && (abandoned.size > 0 || contradicted.size > 0);
+}
+
+/** The committed epoch that this one follows; 0 for a first epoch, and for one without a commit record. */
+export function previousEpoch({ commit }: EpochView): number {
+  return commit === undefined ? 0 : readStatement(COMMIT, commit).previous;
+}
+
+/** The values that all shares of one epoch have in common, as a text that can be compared. */
+export function describeSet({ previous, scheme, threshold, commitment, run, from }: Omit<Header, 'hash'>): string {
+  return JSON.stringify([previous, scheme, threshold, commitment, run, from]);
+}
+
 export function emptyEpoch(epoch: number): EpochView {
   return newDraft(epoch);
 }
@@ -126,7 +230,7 @@ export function emptyEpoch(epoch: number): EpochView {
  * The commit record that is to be signed, once every node has staged.
  * @returns undefined while a node is missing.
  * @throws QuorateError `epoch-conflict` when the nodes' shares are not of one set: other previous epoch, scheme,
- * threshold or commitment, or one index twice; when a node contradicted itself.
+ * threshold, commitment or run, or one index twice; when a node contradicted itself.
  */
 export function commitOf(wallet: Wallet, view: EpochView): v.InferOutput<typeof COMMIT.schema> | undefined {
   const names = [...wallet.nodes.keys()].sort();
@@ -137,14 +241,13 @@ export function commitOf(wallet: Wallet, view: EpochView): v.InferOutput<typeof 
     throw conflict(wallet, view.epoch, `${liar} has signed two contradictory statements`);
   }
   if (first?.found === undefined) return undefined;
-  const set = ({ previous, scheme, threshold, commitment }: Header): string =>
-    JSON.stringify([previous, scheme, threshold, commitment]);
-  const indices = new Set<number>();
+  const indices = new Set<Header['index']>();
   const envelopes: { node: string; envelope: string }[] = [];
   for (const { node, found } of staged) {
     if (found === undefined) return undefined;
-    if (set(found.header) !== set(first.found.header) || found.header.threshold !== wallet.threshold) {
-      throw conflict(wallet, view.epoch, `${node} and ${first.node} staged shares of different sets`);
+    if (describeSet(found.header) !== describeSet(first.found.header) || found.header.threshold !== wallet.threshold) {
+      const what = found.header.run === first.found.header.run ? 'sets' : 'runs';
+      throw conflict(wallet, view.epoch, `${node} and ${first.node} staged shares of different ${what}`);
     }
     if (indices.has(found.header.index))
       throw conflict(wallet, view.epoch, `two nodes staged shares with the same index`);
@@ -166,10 +269,13 @@ interface Draft extends EpochView {
   readonly acknowledged: Set<string>;
   readonly retired: Set<string>;
   readonly contradicted: Set<string>;
+  readonly confirmed: Map<string, Evidence>;
+  readonly backups: Map<string, BackupReport[]>;
+  readonly readable: Map<string, { sequence: number; readable: boolean }>;
+  /** Statements that count only if they name the epoch's commit record. */
+  readonly pending: { readonly commit: string; readonly apply: () => void }[];
   /** All that a node staged, by text. */
   readonly stagings: Map<string, Map<string, Staged>>;
-  /** The hashes of the commit records that each node's acknowledgements name. */
-  readonly acknowledges: Map<string, Set<string>>;
   commit?: string;
 }
 
@@ -183,7 +289,10 @@ function newDraft(epoch: number): Draft {
     retired: new Set(),
     contradicted: new Set(),
     stagings: new Map(),
-    acknowledges: new Map(),
+    confirmed: new Map(),
+    backups: new Map(),
+    readable: new Map(),
+    pending: [],
   };
 }
 
@@ -194,55 +303,65 @@ export function epochOf(wallet: Wallet, one: Published): number | undefined {
 }
 
 function accept(wallet: Wallet, one: Published, epochs: Map<number, Draft>): boolean {
-  const kind: StatementKind<v.GenericSchema> = KINDS[one.kind];
-  if (!isSignedBy(kind.format, one, wallet.nodes)) return false;
+  const subject = readSubject(one);
+  if (subject?.wallet !== wallet.name || (subject.node ?? one.node) !== one.node) return false;
+  if (!isSignedByNode(wallet, KINDS[one.kind].format, one, subject.epoch)) return false;
+  const draft = epochs.get(subject.epoch) ?? newDraft(subject.epoch);
+  epochs.set(subject.epoch, draft);
+  take(one, draft);
+  return true;
+}
+
+/** The wallet and the epoch that a statement is about; undefined for nonsense, which must not stop other nodes. */
+function readSubject(one: Published): { wallet: string; epoch: number; node?: string } | undefined {
   try {
-    return take(wallet, one, epochs);
+    const statement = readSigned<(typeof KINDS)[Kind]['schema']>(KINDS[one.kind], one);
+    return 'header' in statement ? statement.header : statement;
   } catch (error) {
-    // What a node signs can be nonsense as well; that must not keep the others from starting.
-    if (isQuorateError(error, 'statement-invalid')) return false;
+    if (isQuorateError(error, 'statement-invalid')) return undefined;
     throw error;
   }
 }
 
-function take(wallet: Wallet, one: Published, epochs: Map<number, Draft>): boolean {
-  const draftOf = (epoch: number): Draft => {
-    const draft = epochs.get(epoch) ?? newDraft(epoch);
-    epochs.set(epoch, draft);
-    return draft;
-  };
-  const of = (statement: { readonly wallet: string }): boolean => statement.wallet === wallet.name;
-  const { node, text } = one as Signed;
+function take(one: Published, draft: Draft): void {
+  const { node, text } = one;
   switch (one.kind) {
     case 'staged': {
-      const staged = readSigned(STAGED, one);
-      const { header } = staged;
-      if (!of(header) || header.node !== node) return false;
-      const { stagings } = draftOf(header.epoch);
-      stagings.set(node, (stagings.get(node) ?? new Map<string, Staged>()).set(text, staged));
-      return true;
+      const own = draft.stagings.get(node) ?? new Map<string, Staged>();
+      draft.stagings.set(node, own.set(text, readSigned(STAGED, one)));
+      return;
     }
-    case 'commit': {
-      const statement = readSigned(COMMIT, one);
-      if (!of(statement)) return false;
-      const { votes } = draftOf(statement.epoch);
-      votes.set(node, (votes.get(node) ?? new Set()).add(text));
-      return true;
+    case 'commit':
+      draft.votes.set(node, (draft.votes.get(node) ?? new Set()).add(text));
+      return;
+    case 'acknowledged':
+      draft.pending.push({ commit: readSigned(ACKNOWLEDGED, one).commit, apply: () => draft.acknowledged.add(node) });
+      return;
+    case 'confirmed': {
+      const { commit, evidence } = readSigned(CONFIRMED, one);
+      const apply = (): void => {
+        // Evidence that comes later takes the place of a decision, in any order of the statements.
+        if (evidence.type !== 'decision' || !draft.confirmed.has(node)) draft.confirmed.set(node, evidence);
+      };
+      draft.pending.push({ commit, apply });
+      return;
     }
-    case 'acknowledged': {
-      const statement = readSigned(ACKNOWLEDGED, one);
-      if (!of(statement)) return false;
-      const { acknowledges } = draftOf(statement.epoch);
-      acknowledges.set(node, (acknowledges.get(node) ?? new Set()).add(statement.commit));
-      return true;
+    case 'backed-up': {
+      const report = readSigned(BACKED_UP, one);
+      const apply = (): unknown => draft.backups.set(node, [...(draft.backups.get(node) ?? []), report]);
+      draft.pending.push({ commit: report.commit, apply });
+      return;
+    }
+    case 'readable': {
+      const { sequence, readable } = readSigned(READABLE, one);
+      const last = draft.readable.get(node)?.sequence ?? 0;
+      // A store that was rolled back can make a node use a number twice: then the loss counts.
+      if (sequence > last || (sequence === last && !readable)) draft.readable.set(node, { sequence, readable });
+      return;
     }
     case 'abandoned':
-    case 'retired': {
-      const statement = readSigned(KINDS[one.kind], one);
-      if (!of(statement)) return false;
-      draftOf(statement.epoch)[one.kind].add(node);
-      return true;
-    }
+    case 'retired':
+      draft[one.kind].add(node);
   }
 }
 
@@ -266,7 +385,7 @@ function settle(wallet: Wallet, draft: Draft): void {
   if (text !== undefined) {
     draft.commit = text;
     const hash = hashOf(text);
-    for (const [node, named] of draft.acknowledges) if (named.has(hash)) draft.acknowledged.add(node);
+    for (const { commit, apply } of draft.pending) if (commit === hash) apply();
   }
   const named = new Map(text === undefined ? [] : readStatement(COMMIT, text).staged.map((s) => [s.node, s.envelope]));
   for (const [node, stagings] of draft.stagings) {
@@ -284,7 +403,8 @@ function conflict(
   wallet: Wallet,
   epoch: number,
   what: string,
-  hint = 'Nothing was committed. Find out which node is wrong, abandon the epoch, and stage a new one.',
+  hint = 'Nothing was committed. Run the protocol again on all nodes: quorate shares put without --epoch abandons this ' +
+    `epoch, and so does quorate shares refresh ${wallet.name} --node NODE --abandon ${epoch}.`,
 ): QuorateError {
   return new QuorateError('epoch-conflict', `${wallet.name}, epoch ${epoch}: ${what}`, { hint });
 }

@@ -13,8 +13,8 @@ const MEMORY = '/dev/shm';
 const SHARES_DESCRIPTOR = 3;
 
 /**
- * The shares as the node's program reads them: `{"wallet", "node", "shares": [{"epoch", "share"}]}`, the share in base64,
- * the committed epoch first. The caller wipes it.
+ * The shares as the node's program reads them: `{"wallet", "node", "shares": [{"epoch", …, "share"}]}`, the share in
+ * base64, the committed epoch first. The caller wipes it.
  * @param tls JSON: the node's certificate and whom it trusts, as `tls`.
  */
 export function handOverBytes(wallet: string, node: string, shares: readonly BootedShare[], tls?: Secret): Uint8Array {
@@ -23,8 +23,10 @@ export function handOverBytes(wallet: string, node: string, shares: readonly Boo
     parts.push(new TextEncoder().encode(part));
   };
   text(`{"wallet":${JSON.stringify(wallet)},"node":${JSON.stringify(node)},"shares":[`);
-  for (const [index, { epoch, share }] of shares.entries()) {
-    text(`${index === 0 ? '' : ','}{"epoch":${epoch},"share":"`);
+  for (const [position, { epoch, header, indexes, challenge, share }] of shares.entries()) {
+    const { scheme, threshold, index, commitment, run } = header;
+    const described = JSON.stringify({ epoch, scheme, threshold, index, commitment, run, indexes, challenge });
+    text(`${position === 0 ? '' : ','}${described.slice(0, -1)},"share":"`);
     parts.push(base64Bytes(share));
     text('"}');
   }
@@ -127,7 +129,7 @@ function writeWhole(descriptor: number, bytes: Uint8Array): void {
 const ALPHABET = new TextEncoder().encode('ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/');
 
 /** Base64 without a string in between, which could not be wiped. */
-function base64Bytes(data: Uint8Array): Uint8Array {
+export function base64Bytes(data: Uint8Array): Uint8Array {
   const out = new Uint8Array(4 * Math.ceil(data.length / 3)).fill('='.charCodeAt(0));
   for (let at = 0, to = 0; at < data.length; at += 3, to += 4) {
     const left = data.length - at;

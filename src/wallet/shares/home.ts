@@ -8,7 +8,7 @@ import { fileError } from '../../core/files/file-faults.ts';
 import { createWhole, readSecretFile, readText, replaceFile, syncFolder } from '../../core/files/files.ts';
 import { type Opener, openerFromPem } from './hpke.ts';
 import type { NodeKeys, NodeState, NodeStateFile } from './ports.ts';
-import { type Signer, signerFromPem } from './signing.ts';
+import { absentSigner, type Signer, signerFromPem } from './signing.ts';
 
 /**
  * A node's own folder, 0700, on the node's own disk and in no backup that leaves it: its signing key, and for each
@@ -28,6 +28,7 @@ const stateSchema = v.strictObject({
   decided: v.exactOptional(
     v.strictObject({ epoch: v.pipe(v.number(), v.integer(), v.minValue(1)), decision: v.string() }),
   ),
+  booted: v.exactOptional(v.pipe(v.number(), v.integer(), v.minValue(1))),
 });
 
 /**
@@ -47,17 +48,23 @@ export async function enrollNode(
     return { signer: signerFromPem(pem), made: true };
   } catch (error) {
     if (!isQuorateError(error, 'file-exists')) throw error;
-    return { signer: await readSigner(home), made: false };
+    const signer = await findSigner(home);
+    if (signer === undefined) throw missingSigningKey(home);
+    return { signer, made: false };
   }
 }
 
-/** What systemd brings to the unit comes before what is in the node's folder: whoever gives it there means it. */
-async function readSigner(home: string, credentials?: string): Promise<Signer> {
-  const file = join(home, SIGNING_KEY);
-  const signer = (await givenSigner(credentials)) ?? (await signerIn(file));
-  if (signer !== undefined) return signer;
-  throw new QuorateError('file-missing', `${file} does not exist: this node has no signing key`, {
-    hint: 'Create one with quorate shares enroll, and add it to quorate.yaml.',
+/** A systemd credential takes precedence over the file in the node's folder. */
+async function findSigner(home: string, credentials?: string): Promise<Signer | undefined> {
+  return (await givenSigner(credentials)) ?? signerIn(join(home, SIGNING_KEY));
+}
+
+/** The error for a node whose signing key is not in its folder. */
+function missingSigningKey(home: string): QuorateError {
+  return new QuorateError('file-missing', `${join(home, SIGNING_KEY)} does not exist: this node has no signing key`, {
+    hint:
+      'Check --home. On a new node, run quorate shares enroll. If the key is lost, run that too, and then have an ' +
+      'operator run quorate shares replace-key.',
   });
 }
 
@@ -82,13 +89,13 @@ async function keyIn<T>(file: string, read: (pem: string) => T): Promise<T | und
 
 /**
  * The node's keys for one wallet, in files. @param credentials the folder of systemd's credentials, which may have the
- * signing key in place of `home`. @throws QuorateError `file-missing`, `file-mode`, `key-unusable`.
+ * signing key in place of `home`. @throws QuorateError `file-mode`, `key-unusable`.
  */
 export async function fileKeys(home: string, wallet: string, credentials?: string): Promise<NodeKeys> {
   const fileOf = (epoch: number): string => join(home, `${wallet}.epoch-${epoch}.key`);
   const read = (epoch: number): Promise<Opener | undefined> => keyIn(fileOf(epoch), openerFromPem);
   return {
-    signer: await readSigner(home, credentials),
+    signer: (await findSigner(home, credentials)) ?? absentSigner(missingSigningKey(home)),
     opener: read,
     make: async (epoch) => {
       const pem = generateKeyPairSync('x25519').privateKey.export(PKCS8).toString();

@@ -3,17 +3,26 @@ import * as v from 'valibot';
 import { QuorateError } from '../../core/errors.ts';
 import type { Session } from '../../vault/peer.ts';
 import { amendVersioned, readVersioned, type VersionedPlace } from '../../vault/versioned.ts';
-import { SHARE } from './envelope.ts';
-import { type Published, publishedSchema, type Wallet } from './epochs.ts';
+import { type Header, SHARE } from './envelope.ts';
+import { type Kind, type Published, publishedSchema, type Wallet } from './epochs.ts';
 import { withStatements } from './merging.ts';
+import { PartStore, type StoredEnvelope, storedEnvelopeSchema } from './parts.ts';
 import type { NodeStore } from './ports.ts';
-import { readStatement, type Signed, signedSchema } from './statement.ts';
+import { readSigned, type Signed } from './statement.ts';
 
-/** The committed epoch, the one before, and some that are staged. */
-const MOST_ENVELOPES = 8;
+/** An envelope stays in the list while that is below this size, which leaves room for those that are in parts. */
+const MAX_INLINE_CHARACTERS = 768 << 10;
+/** A share of 256 KiB. Every boot reads the whole list, so larger ones always go into parts. */
+const MAX_INLINE_ENVELOPE_CHARACTERS = 380 << 10;
 
-const envelopesSchema = v.strictObject({ envelopes: v.pipe(v.array(signedSchema), v.maxLength(MOST_ENVELOPES)) });
-const listSchema = v.array(publishedSchema);
+/**
+ * Versions up to 47e7b612 refuse a list with a kind that they do not know, and ignore a statement that they cannot verify.
+ * So that a node which is not upgraded yet still boots, the later kinds are stored as `retired`, with a prefix to the text.
+ */
+const PREFIXED_KINDS: readonly Kind[] = ['confirmed', 'backed-up', 'readable'];
+
+const envelopesSchema = v.strictObject({ envelopes: v.array(storedEnvelopeSchema) });
+const listSchema = v.array(v.pipe(publishedSchema, v.transform(fromStored)));
 /** One text, because servers count those of a request (OpenBao 2.7.2 takes 1000); a list as such is read as well. */
 const statementsSchema = v.strictObject({
   statements: v.union([v.pipe(v.string(), v.parseJson(), listSchema), listSchema]),
@@ -36,30 +45,48 @@ export function kvStore(session: Session, mount: string, wallet: Wallet, signal?
   const before = rememberedOf(wallet);
   /** Most readings find what the one before found. */
   let last: { readonly data: unknown; readonly list: readonly Published[] } | undefined;
+  const parts = new PartStore(session, mount, wallet.name, signal);
+  const list = async (): Promise<readonly StoredEnvelope[]> =>
+    envelopesIn((await readVersioned(session, envelopes, signal)).data);
+  const amend = (change: (there: readonly StoredEnvelope[]) => Promise<readonly StoredEnvelope[]>): Promise<void> =>
+    amendVersioned(
+      session,
+      envelopes,
+      async (data) => {
+        const there = envelopesIn(data);
+        const all = await change(there);
+        return isDeepStrictEqual(all, there) ? undefined : { envelopes: all };
+      },
+      signal,
+    );
+  const put = (epoch: number, envelope: Signed, replace: boolean): Promise<void> => {
+    let item: StoredEnvelope | undefined;
+    return amend(async (there) => {
+      const others = there.filter((one) => epochOf(one) !== epoch);
+      item ??= fitsInline(others, envelope) ? envelope : await parts.write(envelope);
+      return withEnvelope(wallet.name, replace ? others : there, epoch, item);
+    });
+  };
   return {
-    envelopes: async () => envelopesIn((await readVersioned(session, envelopes, signal)).data),
-    addEnvelope: (epoch, envelope) =>
-      amendVersioned(
-        session,
-        envelopes,
-        (data) => {
-          const there = envelopesIn(data);
-          const all = withEnvelope(wallet.name, there, epoch, envelope);
-          return all === there ? undefined : { envelopes: all };
-        },
-        signal,
-      ),
+    headers: async () => (await list()).map(headerOf),
+    envelopes: async (epochs) => {
+      const whole: Signed[] = [];
+      for (const one of await list()) {
+        const envelope = epochs?.includes(epochOf(one)) === false ? undefined : await parts.read(one);
+        if (envelope !== undefined) whole.push(envelope);
+      }
+      return whole;
+    },
+    addEnvelope: (epoch, envelope) => put(epoch, envelope, false),
+    replaceEnvelope: (epoch, envelope) => put(epoch, envelope, true),
     dropEnvelope: (epoch) =>
-      amendVersioned(
-        session,
-        envelopes,
-        (data) => {
-          const there = envelopesIn(data);
-          const left = there.filter((one) => epochOf(one) !== epoch);
-          return left.length === there.length ? undefined : { envelopes: left };
-        },
-        signal,
-      ),
+      amend(async (there) => {
+        const left = there.filter((one) => epochOf(one) !== epoch);
+        // The parts go first: while the item is in the list, the next attempt comes back to them.
+        if (there.some((one) => epochOf(one) === epoch && one.parts !== undefined))
+          await parts.deleteUnused(epoch, left);
+        return left;
+      }),
     statements: async () => {
       const { data } = await readVersioned(session, statements, signal);
       if (last === undefined || !isDeepStrictEqual(last.data, data)) last = { data, list: statementsIn(data, before) };
@@ -80,12 +107,26 @@ export function kvStore(session: Session, mount: string, wallet: Wallet, signal?
 }
 
 export function statementsEntry(statements: readonly Published[]): { readonly statements: string } {
-  return { statements: JSON.stringify(statements) };
+  return { statements: JSON.stringify(statements.map(toStored)) };
+}
+
+function toStored(one: Published): Published {
+  return PREFIXED_KINDS.includes(one.kind) ? { ...one, kind: 'retired', text: `${one.kind} ${one.text}` } : one;
+}
+
+function fromStored(one: Published): Published {
+  const kind = one.kind === 'retired' ? PREFIXED_KINDS.find((name) => one.text.startsWith(`${name} `)) : undefined;
+  return kind === undefined ? one : { ...one, kind, text: one.text.slice(kind.length + 1) };
+}
+
+function fitsInline(others: readonly StoredEnvelope[], { text }: Signed): boolean {
+  const total = others.reduce((sum, one) => sum + one.text.length, text.length);
+  return text.length <= MAX_INLINE_ENVELOPE_CHARACTERS && total <= MAX_INLINE_CHARACTERS;
 }
 
 /**
  * A store's envelopes with one more; `there` itself where it is one of them.
- * @throws QuorateError `epoch-conflict` when another one of that epoch is stored, or there is no room.
+ * @throws QuorateError `epoch-conflict` when another one of that epoch is stored.
  */
 export function withEnvelope(
   wallet: string,
@@ -100,16 +141,10 @@ export function withEnvelope(
       hint: 'quorate shares status shows what each node has stated.',
     });
   }
-  if (there.length >= MOST_ENVELOPES) {
-    const epochs = there.map((one) => epochOf(one).toString()).join(', ');
-    throw new QuorateError('epoch-conflict', `${wallet}: the store is full, with shares of epochs ${epochs}`, {
-      hint: 'Abandon those that will not be committed, the oldest first: quorate shares refresh WALLET --node NODE --abandon EPOCH.',
-    });
-  }
   return [...there, envelope].sort((a, b) => epochOf(a) - epochOf(b));
 }
 
-function envelopesIn(data: unknown): readonly Signed[] {
+function envelopesIn(data: unknown): readonly StoredEnvelope[] {
   return data === undefined ? [] : parsed(envelopesSchema, data, 'envelopes').envelopes;
 }
 
@@ -121,7 +156,7 @@ function statementsIn(data: unknown, before: Remembered): readonly Published[] {
 
 /**
  * The statements of a wallet as they were first read. Every node's store holds the same ones, and is read many times: what
- * was found out about one, such as whose signature it has, is remembered with the object (`isSignedBy`, `readSigned`).
+ * was found out about one, such as whose signature it has, is remembered with the object (`isSignedWith`, `readSigned`).
  */
 class Remembered {
   readonly #bySignature = new Map<string, Published>();
@@ -158,6 +193,10 @@ function parsed<S extends v.GenericSchema>(schema: S, data: unknown, what: strin
   });
 }
 
+function headerOf(envelope: Signed): Header {
+  return readSigned(SHARE, envelope).header;
+}
+
 function epochOf(envelope: Signed): number {
-  return readStatement(SHARE, envelope.text).header.epoch;
+  return headerOf(envelope).epoch;
 }

@@ -1,7 +1,5 @@
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
-import { COMMIT, epochOf, type Published, viewOf, type Wallet } from './epochs.ts';
-import { allAcknowledged } from './node.ts';
-import { readStatement } from './statement.ts';
+import { allAcknowledged, epochOf, previousEpoch, type Published, viewOf, type Wallet } from './epochs.ts';
 
 type Lists = readonly (readonly Published[])[];
 /** Signed statements by what they state: two signatures of one node under one text are one statement. */
@@ -62,7 +60,14 @@ function neededOf(wallet: Wallet, signed: SignedStatements): readonly Published[
   const all = [...signed.values()];
   const statements = all.map(({ one }) => one);
   const first = firstNeeded(wallet, statements);
-  return all.filter(({ epoch }) => epoch >= first).map(({ one }) => one);
+  // A node's last retirement stays, however old: it says which earlier epochs the node still keeps.
+  const lastRetired = new Map<string, number>();
+  for (const { one, epoch } of all) {
+    if (one.kind === 'retired') lastRetired.set(one.node, Math.max(epoch, lastRetired.get(one.node) ?? 0));
+  }
+  return all
+    .filter(({ one, epoch }) => epoch >= first || (one.kind === 'retired' && epoch === lastRetired.get(one.node)))
+    .map(({ one }) => one);
 }
 
 /**
@@ -74,8 +79,8 @@ function firstNeeded(wallet: Wallet, statements: readonly Published[]): number {
     const acknowledged = [...viewOf(wallet, statements).epochs.values()]
       .filter((one) => allAcknowledged(wallet, one))
       .toSorted((a, b) => b.epoch - a.epoch);
-    const commit = acknowledged[0]?.commit;
-    return commit === undefined ? 0 : readStatement(COMMIT, commit).previous;
+    const [last] = acknowledged;
+    return last === undefined ? 0 : previousEpoch(last);
   } catch (error) {
     // Every node signed two records of one epoch: all of it is kept, for people to find out why.
     if (isQuorateError(error, 'epoch-conflict')) return 0;

@@ -1,9 +1,8 @@
 import { QuorateError } from '../../core/errors.ts';
 import { counted } from '../../core/layout.ts';
-import { COMMIT, type EpochView, type Kind, KINDS, type Published, type Wallet, type WalletView } from './epochs.ts';
+import { type EpochView, type Kind, KINDS, type Published, viewOf, type Wallet, type WalletView } from './epochs.ts';
 import type { Node, NodeState } from './ports.ts';
-import { hashOf, type Header, openShare, SHARE } from './envelope.ts';
-import { isSignedBy, readStatement, type Signed, signStatement } from './statement.ts';
+import { signStatement } from './statement.ts';
 
 /** Where a node stands, by what it remembers itself. @throws QuorateError `state-missing`. */
 export async function stateOf(node: Node): Promise<NodeState> {
@@ -33,12 +32,32 @@ export function followed(wallet: Wallet, state: NodeState, view: WalletView): Wa
     const rejected = counted(view.rejected, 'statement', 'statements');
     throw new QuorateError('epoch-stale', `${what}; ignored ${rejected} with an invalid signature or content`, {
       hint:
-        'Use the nodes and signing keys in quorate.yaml with which the epoch was committed. Others need a new wallet, with its own name. ' +
-        'If they are the same, the store was rolled back: quorate shares refresh restores the commit record.',
+        'Put the nodes and signing keys with which the epoch was committed back into quorate.yaml. To change a key, use ' +
+        'quorate shares replace-key; other nodes need a new wallet. If nothing was changed, the store was rolled back: ' +
+        'quorate shares refresh restores the commit record.',
     });
   }
   throw new QuorateError('epoch-stale', what, {
     hint: 'The store was rolled back. Restore the commit record with quorate shares refresh, and find out who did it.',
+  });
+}
+
+/** The wallet as this node follows it. @throws QuorateError `epoch-uncommitted`, and as `stateOf` and `followed`. */
+export async function committedEpoch(
+  wallet: Wallet,
+  node: Node,
+): Promise<{ readonly view: WalletView; readonly current: EpochView }> {
+  const view = followed(wallet, await stateOf(node), viewOf(wallet, await node.store.statements()));
+  return { view, current: requireCommitted(wallet, view) };
+}
+
+/** @throws QuorateError `epoch-uncommitted`. */
+export function requireCommitted(wallet: Wallet, view: WalletView): EpochView {
+  const current = view.epochs.get(view.committed);
+  if (current?.commit !== undefined) return current;
+  const unknownKeys = 'If it had one, a signing key in quorate.yaml was changed without quorate shares replace-key.';
+  throw new QuorateError('epoch-uncommitted', `${wallet.name} has no committed epoch yet`, {
+    hint: `First stage the share of every node with quorate shares put, then run quorate shares refresh.${view.rejected > 0 ? ` ${unknownKeys}` : ''}`,
   });
 }
 
@@ -75,58 +94,6 @@ export function conflict(wallet: Wallet, epoch: number, what: string): QuorateEr
   return new QuorateError('epoch-conflict', `${wallet.name}, epoch ${epoch}: ${what}`, {
     hint: 'quorate shares status shows what each node has stated.',
   });
-}
-
-/**
- * The node's share of an epoch, out of its store: signed by itself, and the one that the commit record names.
- * @returns the share, which the caller wipes.
- * @throws QuorateError `share-undecryptable`, `statement-invalid`, `epoch-conflict`.
- */
-export async function readOwn(
-  wallet: Wallet,
-  node: Node,
-  epoch: number,
-  committed?: EpochView,
-): Promise<{ readonly share: Uint8Array; readonly header: Header; readonly hash: string }> {
-  const envelope = await ownEnvelope(wallet, node, epoch);
-  const opener = await node.keys.opener(epoch);
-  if (envelope === undefined || opener === undefined) {
-    const [what, way] =
-      envelope === undefined
-        ? [
-            'share in the store',
-            'It is in snapshots of its cluster since the last refresh, and kv undelete restores a deleted one',
-          ]
-        : ['private key', 'It is in backups of its folder since the last refresh'];
-    throw new QuorateError('share-undecryptable', `${node.name} has no ${what} for epoch ${epoch}`, {
-      hint: `Do not start the node. ${way}. Otherwise refresh the wallet’s shares with the other nodes.`,
-    });
-  }
-  const hash = hashOf(envelope.text);
-  const named = committed?.commit === undefined ? undefined : readStatement(COMMIT, committed.commit).staged;
-  if (named !== undefined && named.find((one) => one.node === node.name)?.envelope !== hash) {
-    throw conflict(wallet, epoch, `the stored share of ${node.name} does not match the commit record`);
-  }
-  return { share: await openShare(envelope.text, opener), header: readStatement(SHARE, envelope.text).header, hash };
-}
-
-/** The node's envelope of an epoch. @throws QuorateError `statement-invalid` when another signed it. */
-export async function ownEnvelope(wallet: Wallet, node: Node, epoch: number): Promise<Signed | undefined> {
-  for (const one of await node.store.envelopes()) {
-    const { header } = readStatement(SHARE, one.text);
-    if (header.epoch !== epoch) continue;
-    if (one.node === node.name && header.node === node.name && header.wallet === wallet.name) {
-      if (isSignedBy(SHARE.format, one, wallet.nodes)) return one;
-    }
-    throw new QuorateError(
-      'statement-invalid',
-      `the share of ${node.name} in the store was not signed by ${node.name}`,
-      {
-        hint: 'Somebody else wrote it. Do not start the node, and find out who can write there.',
-      },
-    );
-  }
-  return undefined;
 }
 
 /** Signs a statement as this node and adds it to its store. Throws as the signer and the store do. */

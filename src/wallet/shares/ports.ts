@@ -1,17 +1,22 @@
-import type { Published } from './epochs.ts';
+import type { Header } from './envelope.ts';
+import type { BackupReport, EpochView, Published } from './epochs.ts';
 import type { Opener } from './hpke.ts';
 import type { Signer } from './signing.ts';
 import type { Signed } from './statement.ts';
 
 /** A node's own place in the store: its envelopes, and what all nodes of the wallet have stated. */
 export interface NodeStore {
-  /** The signed envelopes, oldest epoch first. */
-  envelopes(): Promise<readonly Signed[]>;
+  /** The headers of the stored envelopes, oldest epoch first. Their signatures are not checked. */
+  headers(): Promise<readonly Header[]>;
+  /** The signed envelopes of these epochs, or of all, oldest first. One that lacks a part is left out. */
+  envelopes(epochs?: readonly number[]): Promise<readonly Signed[]>;
   /**
    * Stores an envelope beside those that are there, by check-and-set; a lost reply is settled by reading back.
    * @throws QuorateError `epoch-conflict` when another envelope of that epoch is stored.
    */
   addEnvelope(epoch: number, envelope: Signed): Promise<void>;
+  /** Stores an envelope in place of the epoch's present one, if there is any. */
+  replaceEnvelope(epoch: number, envelope: Signed): Promise<void>;
   /** Takes an epoch's envelope out of the current version. */
   dropEnvelope(epoch: number): Promise<void>;
   statements(): Promise<readonly Published[]>;
@@ -29,6 +34,8 @@ export interface NodeState {
     /** SHA-256 of the commit record that it signs, or `abandoned`. */
     readonly decision: string;
   };
+  /** The unconfirmed epoch that a boot has handed over. Without that, a test signature was made with older shares. */
+  readonly booted?: number;
 }
 
 export interface NodeStateFile {
@@ -62,4 +69,11 @@ export interface Node {
   readonly store: NodeStore;
   readonly state: NodeStateFile;
   readonly keys: NodeKeys;
+  /** Runs the wallet's verifier, if it has one. @throws QuorateError `commitment-mismatch` when that refuses. */
+  readonly verify?: (
+    headers: readonly Omit<Header, 'hash'>[],
+    own: { readonly node: string; readonly share: Uint8Array },
+  ) => Promise<void>;
+  /** Reads the backup of a committed epoch back from all configured folders, after writing it where it is missing. */
+  readonly backUp?: (epoch: EpochView) => Promise<BackupReport>;
 }

@@ -1,5 +1,4 @@
-import { type EpochView, type Published, viewOf, type Wallet } from './epochs.ts';
-import { allAcknowledged, isHopeless } from './node.ts';
+import type { Published, Wallet } from './epochs.ts';
 import { knownFrom, lacking } from './merging.ts';
 import type { NodeStore } from './ports.ts';
 
@@ -47,12 +46,17 @@ export async function gather(wallet: Wallet, reached: readonly Reached[]): Promi
   return { statements, lists, lacks, faults };
 }
 
-/** Carries to each store what the others know. @returns what is known, and how many statements were carried. */
+/**
+ * Copies to each store the statements that it lacks.
+ * @param check may throw to keep the statements from being copied.
+ */
 export async function relay(
   wallet: Wallet,
   reached: readonly Reached[],
+  check?: (statements: readonly Published[]) => Promise<void>,
 ): Promise<Gathered & { readonly carried: number }> {
   const gathered = await gather(wallet, reached);
+  await check?.(gathered.statements);
   const faults = new Map(gathered.faults);
   let carried = 0;
   await Promise.all(
@@ -68,56 +72,4 @@ export async function relay(
     }),
   );
   return { ...gathered, faults, carried };
-}
-
-/** Where a wallet stands, in words for people and programs. */
-export interface WalletStatus {
-  /** The last epoch with a commit record; 0 for none. */
-  readonly committed: number;
-  /** Whether every node has acknowledged it, and given up the one before. */
-  readonly settled: boolean;
-  /** The epoch that is being staged or signed, if there is one. */
-  readonly next?: number;
-  readonly nodes: readonly {
-    readonly node: string;
-    readonly staged: readonly number[];
-    readonly signed: readonly number[];
-    readonly acknowledged: readonly number[];
-    readonly retired: readonly number[];
-    readonly abandoned: readonly number[];
-    /** Where it signed what excludes what it also signed. */
-    readonly contradicted: readonly number[];
-  }[];
-}
-
-/** @throws QuorateError `epoch-conflict`, `statement-invalid`. */
-export function statusOf(wallet: Wallet, statements: readonly Published[]): WalletStatus {
-  const view = viewOf(wallet, statements);
-  const epochs = [...view.epochs.values()].toSorted((a, b) => a.epoch - b.epoch);
-  const current = view.epochs.get(view.committed);
-  const next = epochs.find((one) => one.epoch > view.committed && !isHopeless(one) && one.staged.size > 0);
-  const where = (has: (epoch: EpochView) => boolean): readonly number[] => epochs.filter(has).map(({ epoch }) => epoch);
-  return {
-    committed: view.committed,
-    settled:
-      current !== undefined &&
-      allAcknowledged(wallet, current) &&
-      next === undefined &&
-      allRetired(wallet, epochs, view.committed),
-    ...(next === undefined ? {} : { next: next.epoch }),
-    nodes: [...wallet.nodes.keys()].sort().map((node) => ({
-      node,
-      staged: where(({ staged }) => staged.has(node)),
-      signed: where(({ votes }) => votes.has(node)),
-      acknowledged: where(({ acknowledged }) => acknowledged.has(node)),
-      retired: where(({ retired }) => retired.has(node)),
-      abandoned: where(({ abandoned }) => abandoned.has(node)),
-      contradicted: where(({ contradicted }) => contradicted.has(node)),
-    })),
-  };
-}
-
-function allRetired(wallet: Wallet, epochs: readonly EpochView[], committed: number): boolean {
-  const before = epochs.filter(({ epoch, commit }) => commit !== undefined && epoch < committed);
-  return before.every(({ retired }) => [...wallet.nodes.keys()].every((node) => retired.has(node)));
 }

@@ -13,6 +13,13 @@ export interface Signer {
   readonly key: PinnedKey;
   /** The signature over `bytes`: 64 bytes for both schemes (P-256: r and s, IEEE P1363). */
   sign(bytes: Uint8Array): Promise<Uint8Array>;
+  /** Why this node cannot sign. Reading a share needs no signature, so a node without its key can still boot. */
+  readonly absent?: QuorateError;
+}
+
+/** The signer of a node whose signing key is missing, or is not the pinned one. */
+export function absentSigner(absent: QuorateError): Signer {
+  return { key: '', absent, sign: () => Promise.reject(absent) };
 }
 
 const RAW_LENGTH: Readonly<Record<SigningScheme, number>> = { ed25519: 32, p256: 65 };

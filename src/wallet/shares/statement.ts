@@ -15,7 +15,9 @@ export function isWalletName(text: string): boolean {
 export const epochSchema = v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(2 ** 32 - 1));
 /** SHA-256 in lower-case hexadecimal. */
 export const hashSchema = v.pipe(v.string(), v.regex(/^[0-9a-f]{64}$/));
-export const base64Schema = v.pipe(v.string(), v.maxLength(1 << 20), v.regex(/^[A-Za-z0-9+/]*={0,2}$/));
+/** The largest share in base64, with room for its salt and tag. */
+const MAX_BASE64_CHARACTERS = 6 << 20;
+export const base64Schema = v.pipe(v.string(), v.maxLength(MAX_BASE64_CHARACTERS), v.regex(/^[A-Za-z0-9+/]*={0,2}$/));
 
 /** A text that a node has signed. The signature covers exactly this text, under the name of its kind. */
 export interface Signed {
@@ -84,16 +86,17 @@ export async function signStatement(format: string, text: string, node: string, 
   return { node, text, signature: Buffer.from(signature).toString('base64') };
 }
 
-/** Who reads, merges and judges statements asks again and again: the last answer for each, and what it was asked. */
-const answers = new WeakMap<Signed, { readonly format: string; readonly key: PinnedKey; readonly good: boolean }>();
+/** Statements are read, merged and evaluated many times: the result for each format and key is cached. */
+const answers = new WeakMap<Signed, Map<string, boolean>>();
 
-/** Whether the key pinned for its node made the signature. A node without a pinned key has signed nothing. */
-export function isSignedBy(format: string, signed: Signed, keys: ReadonlyMap<string, PinnedKey>): boolean {
-  const key = keys.get(signed.node);
+/** Whether `key` made the signature. A node without a key has signed nothing. */
+export function isSignedWith(format: string, signed: Signed, key: PinnedKey | undefined): boolean {
   if (key === undefined) return false;
-  const known = answers.get(signed);
-  if (known?.format === format && known.key === key) return known.good;
-  const good = verifies(key, signedBytes(format, signed.text), Buffer.from(signed.signature, 'base64'));
-  answers.set(signed, { format, key, good });
+  const known = answers.get(signed) ?? new Map<string, boolean>();
+  answers.set(signed, known);
+  const question = `${format} ${key}`;
+  const good =
+    known.get(question) ?? verifies(key, signedBytes(format, signed.text), Buffer.from(signed.signature, 'base64'));
+  known.set(question, good);
   return good;
 }

@@ -5,7 +5,7 @@ import type { RemoteSession } from '../../hsm/pkcs11/wire.ts';
 import { type Opener, openerOfToken } from './hpke.ts';
 import type { NodeKeys } from './ports.ts';
 import { rawKeyText } from './public-key.ts';
-import type { Signer } from './signing.ts';
+import { absentSigner, type Signer } from './signing.ts';
 
 /** A session with the node's token, logged in; to make and destroy keys it must be one that may write. */
 type TokenSession = Pick<
@@ -24,7 +24,9 @@ const idOf = (label: string): Uint8Array => createHash('sha256').update(label).d
 export async function enrollToken(session: TokenSession): Promise<{ readonly signer: Signer; readonly made: boolean }> {
   const made = (await find(session, SIGNING, 'sign')) === undefined;
   if (made) await session.generateP256({ label: SIGNING, id: idOf(SIGNING) }, 'sign');
-  return { signer: await signerOf(session), made };
+  const signer = await signerOf(session);
+  if (signer.absent !== undefined) throw signer.absent;
+  return { signer, made };
 }
 
 export async function hasEpochs(session: TokenSession, wallet: string): Promise<boolean> {
@@ -34,7 +36,7 @@ export async function hasEpochs(session: TokenSession, wallet: string): Promise<
 
 /**
  * The node's keys for one wallet, in its token: a P-256 key that signs, and one for each epoch that computes an ECDH.
- * @throws QuorateError `hsm-key-missing` (not enrolled), `hsm-key-ambiguous`, `hsm-key-unfit`, and as the session.
+ * @throws QuorateError `hsm-key-ambiguous`, `hsm-key-unfit`, and as the session.
  */
 export async function tokenKeys(session: TokenSession, wallet: string): Promise<NodeKeys> {
   const opener = async (epoch: number): Promise<Opener | undefined> => {
@@ -74,9 +76,13 @@ export async function tokenKeys(session: TokenSession, wallet: string): Promise<
 async function signerOf(session: TokenSession): Promise<Signer> {
   const found = await find(session, SIGNING, 'sign');
   if (found === undefined) {
-    throw new QuorateError('hsm-key-missing', 'this token has no signing key for a node', {
-      hint: 'Create one with quorate shares enroll --token, and add it to quorate.yaml.',
-    });
+    return absentSigner(
+      new QuorateError('hsm-key-missing', 'this token has no signing key for a node', {
+        hint:
+          'On a new node, run quorate shares enroll --token. If the key is lost, run that too, and then have an ' +
+          'operator run quorate shares replace-key.',
+      }),
+    );
   }
   return {
     key: rawKeyText('p256', found.point),

@@ -1,11 +1,26 @@
 import { defined } from '../../core/defined.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { counted } from '../../core/layout.ts';
+import { currentBackups, missingBackups } from './confirmation.ts';
 import { hashOf, type Header, SHARE } from './envelope.ts';
-import { COMMIT, commitOf, type EpochView, type Published, viewOf, type Wallet, type WalletView } from './epochs.ts';
-import { isHopeless } from './node.ts';
+import {
+  COMMIT,
+  commitOf,
+  type EpochView,
+  isHopeless,
+  isLost,
+  isSignedByNode,
+  previousEpoch,
+  type Published,
+  viewOf,
+  type Wallet,
+  type WalletView,
+} from './epochs.ts';
 import { knownFrom, lacking } from './merging.ts';
-import { isSignedBy, readStatement, type Signed } from './statement.ts';
+import { isCommittedEnvelope } from './own-share.ts';
+import { readStatement, type Signed } from './statement.ts';
+import { adviceFor } from './status.ts';
+import { isSameKey } from './wallet-key.ts';
 
 /** What one store holds; each part the fault where it could not be read. */
 export interface SeenStore {
@@ -61,18 +76,25 @@ export async function verifyWallet(
     const headers = [...epoch.staged.values()].map(({ header }) => header);
     const key = await publicFinding(findings, epoch, headers, checkPublic);
     if (key !== undefined) keys.set(epoch.epoch, key);
+    const named = headers[0]?.commitment[0];
+    if (named !== undefined && !isSameKey(named, wallet.publicKey ?? named)) {
+      findings.push({ verdict: 'wrong', epoch: epoch.epoch, text: 'its public key is not the one in quorate.yaml' });
+    }
   }
   if (new Set(keys.values()).size > 1) {
     findings.push({ verdict: 'wrong', text: `epochs ${[...keys.keys()].join(' and ')} have different public keys` });
   }
   for (const store of stores) findings.push(...envelopeFindings(wallet, epochs, store));
+  findings.push(...backupFindings(wallet, view));
+  for (const { severity, text } of adviceFor(wallet, view))
+    findings.push({ verdict: severity, epoch: view.committed, text });
   return findings;
 }
 
 /** The committed epoch, what is on its way to be next, and the one before while it is not given up by all. */
 function relevant({ epochs, committed }: WalletView): readonly EpochView[] {
   const current = epochs.get(committed);
-  const before = current?.commit === undefined ? 0 : readStatement(COMMIT, current.commit).previous;
+  const before = current === undefined ? 0 : previousEpoch(current);
   return [...epochs.values()]
     .filter((one) => {
       const { epoch, retired } = one;
@@ -139,9 +161,9 @@ function epochFindings(wallet: Wallet, view: WalletView, epoch: EpochView): Find
     if (findings.length === 0)
       tell('wrong', `it has a commit record, but the shares staged by ${without(epoch.staged)} are missing`);
   } else if (JSON.stringify(restated) === JSON.stringify(named))
-    tell('good', 'committed: consistent shares, signed by all nodes');
+    tell('good', 'committed: all nodes signed the record of the staged shares');
   else tell('wrong', 'its commit record does not match the staged shares');
-  const unacknowledged = without(epoch.acknowledged);
+  const unacknowledged = without({ has: (name) => epoch.acknowledged.has(name) && !isLost(epoch, name) });
   if (epoch.epoch === view.committed) {
     tell(
       unacknowledged === '' ? 'good' : 'open',
@@ -163,7 +185,7 @@ async function publicFinding(
     const { publicKey, by } = await checkPublic(headers);
     const text =
       by === 'nobody'
-        ? `its public commitment was not checked: quorate does not know ${first.scheme}, and no verifier is configured`
+        ? `its public commitment was not checked: quorate does not know ${first.scheme}, and no verifier ran here`
         : `its public commitment is valid (${first.scheme}${by === 'verifier' ? ', checked by the verifier' : ''})`;
     findings.push({ verdict: by === 'nobody' ? 'open' : 'good', epoch, text });
     return publicKey;
@@ -186,21 +208,43 @@ function envelopeFindings(wallet: Wallet, epochs: readonly EpochView[], { node, 
     const read = attempt(unreadable, () => readStatement(SHARE, one.text), undefined, node);
     if (read !== undefined) stored.set(read.header.epoch, one);
   }
-  const found = epochs.flatMap(({ epoch, staged }): Finding[] => {
+  const found = epochs.flatMap((view): Finding[] => {
+    const { epoch, staged } = view;
     const stated = staged.get(node);
     if (stated === undefined) return [];
     const one = stored.get(epoch);
-    if (one === undefined)
-      return [{ verdict: 'wrong', node, epoch, text: 'its encrypted share is missing from its store' }];
-    if (!isSignedBy(SHARE.format, one, wallet.nodes) || one.node !== node) {
+    if (one === undefined) {
+      // A node that was restored has only the committed epoch.
+      const isEarlier = epochs.some((other) => other.commit !== undefined && other.epoch > epoch);
+      const text = 'its encrypted share is missing from its store';
+      return [{ verdict: isEarlier ? 'open' : 'wrong', node, epoch, text }];
+    }
+    if (!isSignedByNode(wallet, SHARE.format, one, epoch) || one.node !== node) {
       return [{ verdict: 'wrong', node, epoch, text: 'its stored share was not signed by this node' }];
     }
     if (hashOf(one.text) !== stated.envelope) {
+      if (view.commit !== undefined && isCommittedEnvelope(wallet, view, one, readStatement(SHARE, one.text).header)) {
+        return [{ verdict: 'good', node, epoch, text: 'its encrypted share was restored, with the staged header' }];
+      }
       return [{ verdict: 'wrong', node, epoch, text: 'its stored share is not the one it staged' }];
     }
     return [{ verdict: 'good', node, epoch, text: 'its encrypted share is stored as staged' }];
   });
   return [...unreadable, ...found];
+}
+
+/** A missing backup is part of the advice. */
+function backupFindings(wallet: Wallet, view: WalletView): Finding[] {
+  const current = view.epochs.get(view.committed);
+  if (current === undefined) return [];
+  const missing = missingBackups(wallet, current);
+  return [...(wallet.backups?.keys() ?? [])]
+    .filter((node) => !missing.includes(node))
+    .map((node) => {
+      const copies = Math.max(...currentBackups(wallet, current, node).map((one) => one.copies.length));
+      const text = `it reports that it read ${counted(copies, 'copy', 'copies')} of its backup back`;
+      return { verdict: 'good', node, epoch: current.epoch, text };
+    });
 }
 
 function attempt<T>(findings: Finding[], look: () => T, epoch?: number, node?: string): T | undefined {

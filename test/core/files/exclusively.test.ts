@@ -6,9 +6,10 @@ import { describe, expect, it } from 'vitest';
 import { QuorateError } from '../../../src/core/errors.ts';
 import { exclusively } from '../../../src/core/files/exclusively.ts';
 import { stateFile } from '../../../src/wallet/shares/home.ts';
-import { abandon, advance } from '../../../src/wallet/shares/node.ts';
+import { advance } from '../../../src/wallet/shares/node.ts';
 import { makeWorld } from '../../wallet/shares/world.ts';
 import { temporaryFolder } from '../../support/cluster.ts';
+import { abandon } from '../../../src/wallet/shares/abandon.ts';
 
 const busy = (): QuorateError => new QuorateError('node-busy', 'another is at it');
 const calm = { patience: 60_000, busy };

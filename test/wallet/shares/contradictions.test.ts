@@ -2,11 +2,12 @@ import { describe, expect, it } from 'vitest';
 import { bootNode } from '../../../src/wallet/shares/boot.ts';
 import { verifyPublic } from '../../../src/wallet/shares/commitment.ts';
 import { ABANDONED, COMMIT, STAGED, type Kind, viewOf } from '../../../src/wallet/shares/epochs.ts';
-import { abandon, advance } from '../../../src/wallet/shares/node.ts';
-import { statusOf } from '../../../src/wallet/shares/relay.ts';
+import { advance } from '../../../src/wallet/shares/node.ts';
+import { statusOf } from '../../../src/wallet/shares/status.ts';
 import { readStatement, signStatement, statementText } from '../../../src/wallet/shares/statement.ts';
 import { verifyWallet } from '../../../src/wallet/shares/verify.ts';
 import { copyOf, Crash, makeWorld, relay, type WorldNode } from './world.ts';
+import { abandon } from '../../../src/wallet/shares/abandon.ts';
 
 const NAMES = ['east', 'north', 'south'] as const;
 
@@ -91,7 +92,7 @@ describe('a node that contradicts itself', { timeout: 60_000 }, () => {
     }
     expect(await world.booted()).toEqual([[1], [1], [1]]);
     expect(await world.wrong()).toEqual(['south 2']);
-    const { nodes } = statusOf(world.wallet, world.east.disk.statements);
+    const { nodes } = statusOf(world.wallet, viewOf(world.wallet, world.east.disk.statements));
     expect(nodes.map(({ contradicted }) => contradicted)).toEqual([[], [], [2]]);
     await world.move(3);
     expect(await world.booted()).toEqual([[3], [3], [3]]);

@@ -1,5 +1,5 @@
 import * as fc from 'fast-check';
-import { generateKeyPairSync } from 'node:crypto';
+import { generateKeyPairSync, randomBytes } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
@@ -7,17 +7,20 @@ import * as v from 'valibot';
 import {
   type Header,
   hashOf,
-  LARGEST_SHARE,
-  openShare,
+  MAX_SHARE_BYTES,
+  openSalted,
   sealShare,
   SHARE,
+  withoutSalt,
 } from '../../../src/wallet/shares/envelope.ts';
 import { openerFromPem } from '../../../src/wallet/shares/hpke.ts';
 import { isPinnedKey, signerFromPem } from '../../../src/wallet/shares/signing.ts';
-import { isSignedBy, readStatement, signedSchema, signStatement } from '../../../src/wallet/shares/statement.ts';
+import { isSignedWith, readStatement, signedSchema, signStatement } from '../../../src/wallet/shares/statement.ts';
 
 const PKCS8 = { type: 'pkcs8', format: 'pem' } as const;
 const opener = openerFromPem(generateKeyPairSync('x25519').privateKey.export(PKCS8).toString());
+const openShare = async (...args: Parameters<typeof openSalted>): Promise<Uint8Array> =>
+  withoutSalt(await openSalted(...args));
 const header: Omit<Header, 'hash'> = {
   wallet: 'treasury',
   node: 'north',
@@ -44,7 +47,7 @@ describe('an envelope', () => {
     const share = await openShare(vector.signed.text, openerFromPem(vector.encryptionKey));
     expect(new TextDecoder().decode(share)).toBe(vector.share);
     expect(hashOf(vector.signed.text)).toBe(vector.hash);
-    expect(isSignedBy(SHARE.format, vector.signed, new Map([['north', vector.pinned]]))).toBe(true);
+    expect(isSignedWith(SHARE.format, vector.signed, vector.pinned)).toBe(true);
     const signer = signerFromPem(vector.signingKey);
     expect(await signStatement(SHARE.format, vector.signed.text, 'north', signer)).toEqual(vector.signed);
   });
@@ -59,6 +62,12 @@ describe('an envelope', () => {
     );
   });
 
+  it('gives back the largest share, with the largest index', async () => {
+    const share = randomBytes(MAX_SHARE_BYTES);
+    const text = await sealShare(share, { ...header, index: (2n ** 256n - 1n).toString(), run: 'r-1' }, opener.key);
+    expect(share.equals(await openShare(text, opener))).toBe(true);
+  });
+
   it('is never the same twice, nor is the hash in it', async () => {
     const seal = async () => sealShare(new Uint8Array([1]), header, opener.key);
     const [a, b] = [readStatement(SHARE, await seal()), readStatement(SHARE, await seal())];
@@ -68,7 +77,7 @@ describe('an envelope', () => {
 
   it('refuses shares that are empty or too large', async () => {
     const { key } = opener;
-    for (const length of [0, LARGEST_SHARE + 1]) {
+    for (const length of [0, MAX_SHARE_BYTES + 1]) {
       await expect(sealShare(new Uint8Array(length), header, key)).rejects.toMatchObject({ code: 'share-invalid' });
     }
   });
@@ -115,15 +124,15 @@ describe('a signature', () => {
   const ed25519 = signerFromPem(generateKeyPairSync('ed25519').privateKey.export(PKCS8).toString());
   const p256 = signerFromPem(generateKeyPairSync('ec', { namedCurve: 'P-256' }).privateKey.export(PKCS8).toString());
 
-  it.each([ed25519, p256])('is good for its text, its kind and its node', async (signer) => {
-    const keys = new Map([['north', signer.key]]);
+  it.each([ed25519, p256])('is good for its text, its kind and its key', async (signer) => {
+    const { key } = signer;
     const signed = await signStatement('kind/1', 'text', 'north', signer);
-    expect(isSignedBy('kind/1', signed, keys)).toBe(true);
-    expect(isSignedBy('kind/2', signed, keys)).toBe(false);
-    expect(isSignedBy('kind/1', { ...signed, text: 'other' }, keys)).toBe(false);
-    expect(isSignedBy('kind/1', { ...signed, node: 'south' }, keys)).toBe(false);
-    expect(isSignedBy('kind/1', { ...signed, signature: '' }, keys)).toBe(false);
-    expect(isSignedBy('kind/1', signed, new Map([['north', (signer === p256 ? ed25519 : p256).key]]))).toBe(false);
+    expect(isSignedWith('kind/1', signed, key)).toBe(true);
+    expect(isSignedWith('kind/2', signed, key)).toBe(false);
+    expect(isSignedWith('kind/1', { ...signed, text: 'other' }, key)).toBe(false);
+    expect(isSignedWith('kind/1', signed, undefined)).toBe(false);
+    expect(isSignedWith('kind/1', { ...signed, signature: '' }, key)).toBe(false);
+    expect(isSignedWith('kind/1', signed, (signer === p256 ? ed25519 : p256).key)).toBe(false);
   });
 
   it('is made and checked with keys of two schemes', () => {

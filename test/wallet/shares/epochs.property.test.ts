@@ -10,12 +10,15 @@ import {
   emptyEpoch,
   epochOf,
   type EpochView,
+  isHopeless,
   viewOf,
   type Wallet,
 } from '../../../src/wallet/shares/epochs.ts';
-import { abandon, advance, isHopeless, stage } from '../../../src/wallet/shares/node.ts';
+import { advance } from '../../../src/wallet/shares/node.ts';
 import { readStatement, signStatement, statementText } from '../../../src/wallet/shares/statement.ts';
 import { copyOf, Crash, makeWorld, relay, shareOf, type WorldNode } from './world.ts';
+import { abandon } from '../../../src/wallet/shares/abandon.ts';
+import { stage } from '../../../src/wallet/shares/stage.ts';
 
 const NAMES = ['north', 'south', 'west'];
 /** With so many epochs committed each world begins: the next move drops what was said of the first. */

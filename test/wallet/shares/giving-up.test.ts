@@ -2,9 +2,10 @@ import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { bootNode } from '../../../src/wallet/shares/boot.ts';
 import { SHARE } from '../../../src/wallet/shares/envelope.ts';
-import { abandon, advance } from '../../../src/wallet/shares/node.ts';
+import { advance } from '../../../src/wallet/shares/node.ts';
 import { readStatement } from '../../../src/wallet/shares/statement.ts';
 import { Crash, makeWorld, type WorldNode } from './world.ts';
+import { abandon } from '../../../src/wallet/shares/abandon.ts';
 
 const setUp = (crash?: () => boolean) => makeWorld(['north', 'south'], 2, crash);
 
@@ -65,7 +66,7 @@ describe('an epoch that is given up', { timeout: 60_000 }, () => {
     await settle();
     await stageAll(2);
     await stageAll(3); // follows epoch 1, too
-    await settle();
+    await settle(5);
     for (const node of [north, south]) {
       expect(held(node)).toEqual([[2], [2]]);
       expect((await bootNode(wallet, node.over())).shares.map(({ epoch }) => epoch)).toEqual([2]);

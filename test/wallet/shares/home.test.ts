@@ -9,7 +9,9 @@ it('a node signs with the key that systemd brings to its unit, before that of it
   const { signer, made } = await enrollNode(home, credentials);
   expect(made).toBe(true);
   await rename(join(home, 'signing.key'), join(credentials, 'quorate-signing-key'));
-  await expect(fileKeys(home, 'treasury')).rejects.toMatchObject({ code: 'file-missing' });
+  await expect((await fileKeys(home, 'treasury')).signer.sign(new Uint8Array())).rejects.toMatchObject({
+    code: 'file-missing',
+  });
   expect(await enrollNode(home, credentials)).toMatchObject({ signer: { key: signer.key }, made: false });
   const other = await enrollNode(home);
   expect(other.signer.key).not.toBe(signer.key);

@@ -2,9 +2,11 @@ import { describe, expect, it } from 'vitest';
 import { bootNode } from '../../../src/wallet/shares/boot.ts';
 import { viewOf } from '../../../src/wallet/shares/epochs.ts';
 import { kvStore, statementsEntry } from '../../../src/wallet/shares/kv-store.ts';
-import { abandon, advance } from '../../../src/wallet/shares/node.ts';
+import { advance } from '../../../src/wallet/shares/node.ts';
 import type { Session } from '../../../src/vault/peer.ts';
 import { committedDisk, makeWorld } from './world.ts';
+import { abandon } from '../../../src/wallet/shares/abandon.ts';
+import { MAX_STORED_EPOCHS } from '../../../src/wallet/shares/stage.ts';
 
 it('a store that has no room for another share refuses it before it is written, and its node goes on', async () => {
   const world = makeWorld(['north'], 1);
@@ -13,14 +15,14 @@ it('a store that has no room for another share refuses it before it is written, 
   const put = (epoch: number): Promise<void> => world.stageOne(world.north, epoch);
   await put(1);
   for (const did of ['signed', 'acknowledged']) expect((await advance(wallet, north)).did).toBe(did);
-  for (let epoch = 2; epoch <= 8; epoch += 1) await put(epoch);
-  await expect(put(9)).rejects.toMatchObject({
+  for (let epoch = 2; epoch <= MAX_STORED_EPOCHS; epoch += 1) await put(epoch);
+  await expect(put(MAX_STORED_EPOCHS + 1)).rejects.toMatchObject({
     code: 'epoch-conflict',
     hint: expect.stringContaining('--abandon') as string,
   });
   expect((await bootNode(wallet, north)).shares[0].epoch).toBe(1);
   await abandon(wallet, north, 2);
-  await put(9);
+  await put(MAX_STORED_EPOCHS + 1);
 });
 
 describe('what is read from stores again and again', () => {

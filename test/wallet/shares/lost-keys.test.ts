@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { bootNode } from '../../../src/wallet/shares/boot.ts';
 import { viewOf, type Wallet } from '../../../src/wallet/shares/epochs.ts';
-import { abandon } from '../../../src/wallet/shares/node.ts';
 import { copyOf, makeWorld, type WorldNode } from './world.ts';
+import { abandon } from '../../../src/wallet/shares/abandon.ts';
 
 function setUp(names: readonly ('east' | 'north' | 'south')[] = ['east', 'north', 'south']) {
   const world = makeWorld(names);
@@ -34,8 +34,10 @@ describe('a node whose disk', { timeout: 60_000 }, () => {
     north.disk.keys = restored ? old.keys : new Map<number, string>();
     await expect(bootNode(wallet, north.over())).rejects.toMatchObject({ code: 'share-undecryptable' });
     await settle();
-    expect([north.disk.state, [...north.disk.keys.keys()]]).toEqual([{ committed: 2 }, []]);
+    // It destroys nothing while it cannot read the committed epoch.
+    expect([north.disk.state, [...north.disk.keys.keys()]]).toEqual([{ committed: 2 }, restored ? [1] : []]);
     await move(3);
+    expect([...north.disk.keys.keys()]).toEqual([3]);
     for (const node of all) expect(await epochsOf(wallet, node)).toEqual([3]);
   });
 });

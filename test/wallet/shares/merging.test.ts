@@ -2,9 +2,10 @@ import { describe, expect, it } from 'vitest';
 import { bootNode } from '../../../src/wallet/shares/boot.ts';
 import { type Published, viewOf } from '../../../src/wallet/shares/epochs.ts';
 import { knownFrom, lacking, withStatements } from '../../../src/wallet/shares/merging.ts';
-import { abandon, advance } from '../../../src/wallet/shares/node.ts';
+import { advance } from '../../../src/wallet/shares/node.ts';
 import { gather } from '../../../src/wallet/shares/relay.ts';
 import { makeWorld } from './world.ts';
+import { abandon } from '../../../src/wallet/shares/abandon.ts';
 
 const setUp = () => makeWorld(['north', 'south']);
 
@@ -67,10 +68,11 @@ describe('what was said of epochs that all nodes have left behind', () => {
     await move(1);
     const old = north.disk.statements;
     await move(2);
-    const { length } = north.disk.statements;
     await stageOne(north, 3);
     await abandon(wallet, north.over(), 3);
-    for (const epoch of [4, 5, 6]) await move(epoch);
+    await move(4);
+    const { length } = north.disk.statements;
+    for (const epoch of [5, 6]) await move(epoch);
     for (const { disk } of [north, south]) {
       expect(epochsIn(wallet, disk.statements)).toEqual([5, 6]);
       expect(disk.statements).toHaveLength(length);
@@ -97,6 +99,8 @@ describe('what was said of epochs that all nodes have left behind', () => {
     expect(epochsIn(wallet, knownFrom(wallet, north.disk.statements))).toEqual([1, 2, 3]);
     await advance(wallet, south.over());
     carry();
-    expect(epochsIn(wallet, north.disk.statements)).toEqual([2, 3]);
+    // The last retirement stays until there is a later one.
+    const rest = north.disk.statements.filter(({ kind }) => kind !== 'retired');
+    expect([epochsIn(wallet, rest), north.disk.statements.length - rest.length]).toEqual([[2, 3], 2]);
   });
 });

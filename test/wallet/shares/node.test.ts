@@ -3,9 +3,10 @@ import { describe, expect, it } from 'vitest';
 import { bootNode } from '../../../src/wallet/shares/boot.ts';
 import { hashOf, sealShare, SHARE } from '../../../src/wallet/shares/envelope.ts';
 import { STAGED } from '../../../src/wallet/shares/epochs.ts';
-import { abandon, advance } from '../../../src/wallet/shares/node.ts';
+import { advance } from '../../../src/wallet/shares/node.ts';
 import { readStatement, signStatement, statementText } from '../../../src/wallet/shares/statement.ts';
 import { copyOf, Crash, makeWorld, relay } from './world.ts';
+import { abandon } from '../../../src/wallet/shares/abandon.ts';
 
 const setUp = (crash?: () => boolean) => makeWorld(['north', 'south'], 2, crash);
 const text = (share: string): Uint8Array => new TextEncoder().encode(share);

@@ -4,13 +4,14 @@ import { SHARE } from '../../../src/wallet/shares/envelope.ts';
 import { type Opener, openerFromPem } from '../../../src/wallet/shares/hpke.ts';
 import { withEnvelope } from '../../../src/wallet/shares/kv-store.ts';
 import { knownFrom, withStatements } from '../../../src/wallet/shares/merging.ts';
-import { advance, stage } from '../../../src/wallet/shares/node.ts';
+import { advance } from '../../../src/wallet/shares/node.ts';
 import type { Node, NodeState } from '../../../src/wallet/shares/ports.ts';
 import { type Signer, signerFromPem } from '../../../src/wallet/shares/signing.ts';
-import { readStatement, type Signed } from '../../../src/wallet/shares/statement.ts';
+import { stage } from '../../../src/wallet/shares/stage.ts';
+import { readSigned, type Signed } from '../../../src/wallet/shares/statement.ts';
 
 /** What survives a crash of one node. */
-interface Disk {
+export interface Disk {
   /** As quorate.yaml describes it there. */
   readonly wallet: Wallet;
   state: NodeState | undefined;
@@ -68,24 +69,35 @@ interface World {
   readonly move: (epoch: number) => Promise<void>;
 }
 
-/** @returns also each node under its name. @param crash is asked before and after everything that lasts. */
+/**
+ * @returns also each node under its name.
+ * @param crash is asked before and after every durable effect.
+ * @param more by default the wallet has a verifier that accepts every share, so that each epoch is confirmed.
+ */
 export function makeWorld<N extends string>(
   names: readonly N[],
   threshold = 2,
   crash: () => boolean = () => false,
+  more: Partial<Wallet> = { verifier: { program: '/bin/true', readsShare: true } },
 ): World & Readonly<Record<N, WorldNode>> {
   const signers = names.map((name) => [name, signerFromPem(signingPem())] as const);
   const pinned = new Map(signers.map(([name, signer]) => [name, signer.key]));
-  const wallet: Wallet = { name: 'treasury', threshold, nodes: pinned };
+  const wallet: Wallet = { name: 'treasury', threshold, nodes: pinned, ...more };
   const all = signers.map(([name, signer]): WorldNode => {
     const disk: Disk = { wallet, state: { committed: 0 }, envelopes: [], statements: [], keys: new Map() };
     return { disk, over: (own = disk) => nodeOver(name, own, signer, crash) };
   });
-  const stageOne: World['stageOne'] = (node, epoch, more) =>
-    stage(wallet, node.over(), {
-      ...{ epoch, scheme: 'opaque', index: all.indexOf(node) + 1, commitment: [] },
-      ...{ share: shareOf(node.over().name, epoch), ...more },
+  const stageOne: World['stageOne'] = async (node, epoch, given) => {
+    const share = shareOf(node.over().name, epoch);
+    await stage(wallet, node.over(), {
+      epoch,
+      scheme: 'opaque',
+      index: all.indexOf(node) + 1,
+      commitment: [],
+      share,
+      ...given,
     });
+  };
   const stageAll = async (epoch: number): Promise<void> => {
     for (const node of all) await stageOne(node, epoch);
   };
@@ -126,7 +138,7 @@ export function relay(from: Disk, to: Disk): void {
   to.statements = withStatements(to.wallet, to.statements, knownFrom(to.wallet, from.statements));
 }
 
-function nodeOver(name: string, disk: Disk, signer: Signer, crash: () => boolean): Node {
+export function nodeOver(name: string, disk: Disk, signer: Signer, crash: () => boolean): Node {
   const lasting = <T>(effect: () => T): Promise<T> => {
     if (crash()) return Promise.reject(new Crash());
     const result = effect();
@@ -134,8 +146,15 @@ function nodeOver(name: string, disk: Disk, signer: Signer, crash: () => boolean
   };
   return {
     name,
+    ...(disk.wallet.verifier && { verify: () => Promise.resolve() }),
     store: {
-      envelopes: () => Promise.resolve(disk.envelopes),
+      headers: () => Promise.resolve(disk.envelopes.map((one) => readSigned(SHARE, one).header)),
+      envelopes: (epochs) => Promise.resolve(disk.envelopes.filter((one) => epochs?.includes(epochOf(one)) ?? true)),
+      replaceEnvelope: (epoch, envelope) =>
+        lasting(() => {
+          const others = disk.envelopes.filter((one) => epochOf(one) !== epoch);
+          disk.envelopes = withEnvelope(disk.wallet.name, others, epoch, envelope);
+        }),
       addEnvelope: (epoch, envelope) =>
         lasting(() => {
           disk.envelopes = withEnvelope(disk.wallet.name, disk.envelopes, epoch, envelope);
@@ -189,5 +208,5 @@ function alone<T>(disk: Disk, work: () => Promise<T>): Promise<T> {
 }
 
 function epochOf(envelope: Signed): number {
-  return readStatement(SHARE, envelope.text).header.epoch;
+  return readSigned(SHARE, envelope).header.epoch;
 }

@@ -11,11 +11,14 @@ import { createRoom } from '../room.ts';
 import { ceremonyPlace, refuseOtherNamespace, refuseWithoutSeal } from './place.ts';
 import { placeRoster } from './place-roster.ts';
 import { type ShareSource, shareSources } from '../share-sources.ts';
+import { walletNodeOpener } from './wallet-node.ts';
+import type { OptionValues } from '../../../cli/command.ts';
+import type { pinOptions } from '../../../hsm/commands/pin-options.ts';
 import { warnOfSwap } from '../swap.ts';
 import type { ConnectedCluster } from '../../../cli/connect-cluster.ts';
 
 /** What the options of a command say of how its ceremony is run. */
-interface ConductValues {
+interface ConductValues extends OptionValues<typeof pinOptions> {
   readonly 'share-file'?: readonly string[];
   readonly 'share-fd'?: readonly string[];
   readonly 'reset'?: boolean;
@@ -172,6 +175,7 @@ async function ceremonySetting(
     tools: await ceremonyTools(context),
     signal: context.signal,
     scriptFolder: options.scriptFolder,
+    walletNode: walletNodeOpener(context, values),
     quorate: await quorateBuild(),
     accepted: acceptedFindings(values),
     people: createRoom(context, programs, { sources, ...defined({ roster: place.roster, reset: values.reset }) }),

@@ -6,7 +6,7 @@ import { type Journal, journalAt, receiptName } from '../../remote/joining/journ
 import { admitOwn, ownMessage, proofOf, receiptOf, rosterFor } from '../../remote/joining/joining.ts';
 import { lookAtTask } from '../../remote/joining/looking.ts';
 import { compareCluster, joinedNamespace, type Joining } from '../../remote/joining/surroundings.ts';
-import { answerLines, RECEIPT_NAMESPACE, type ReceiptBody, receiptBytes } from '../../remote/receipt.ts';
+import type { ReceiptBody } from '../../remote/receipt.ts';
 import { purposeOf } from '../../remote/task.ts';
 import { custodiansOf, type LoadedScript, loadScript } from '../../load.ts';
 import { parseShare } from '../../share.ts';
@@ -20,6 +20,7 @@ import { openShare } from '../custodian/opening.ts';
 import { endLogin } from './conduct.ts';
 import { joinerLogin } from './joiner-login.ts';
 import { ceremonyPlace, type Place, refuseOtherNamespace, refuseWithoutSeal } from './place.ts';
+import { showReceipt, signReceipt } from './joiner-receipt.ts';
 import { agree, showInvitation } from './joiner-screen.ts';
 import { shareCount } from '../../roster/schema.ts';
 
@@ -50,6 +51,9 @@ interface Desk {
 export async function join(context: Context, options: JoinOptions): Promise<void> {
   const { invitation, as: custodian, ticket } = options;
   const loaded = await loadScript(invitation.script, 'the script in the invitation');
+  if (invitation.task.give === 'backup-piece') {
+    return (await import('./joiner-restore.ts')).joinRestore(context, options, loaded, invitation.task);
+  }
   const cluster = await context.cluster({ cluster: loaded.script.cluster });
   const known = cluster.config?.namespaces ?? [];
   const namespace = joinedNamespace(
@@ -91,7 +95,7 @@ async function joinAt(context: Context, options: JoinOptions, loaded: LoadedScri
 
   const before = await journal.read();
   if (before.kind === 'done') {
-    show(desk, before.body, before.line);
+    showReceipt(context, journal, before.body, before.line);
     return;
   }
   if (before.kind === 'answered') return sign(desk, before.body);
@@ -186,24 +190,6 @@ async function prove(desk: Desk, { ciphertext }: { readonly ciphertext: string }
   await sign(desk, body);
 }
 
-async function sign(desk: Desk, body: ReceiptBody): Promise<void> {
-  const { programs, options, journal, context } = desk;
-  const bytes = receiptBytes(body);
-  const { signal } = context;
-  const signature = await programs.sshKeygen.sign({ key: options.key, namespace: RECEIPT_NAMESPACE, bytes, signal });
-  show(desk, body, await journal.done(body, signature));
-}
-
-function show({ context, journal }: Desk, body: ReceiptBody, line: string): void {
-  const { ceremony, step, custodian, said } = body;
-  const file = shownPath(context.cwd, journal.file);
-  context.output.result({ ceremony, step, custodian, said, receipt: file, line }, () => [
-    '',
-    ...answerLines(body).map((text) => `  ${text}`),
-    '',
-    `Hand this receipt to the administrator, as the file ${file}`,
-    'or as this one line. There is no share in it.',
-    '',
-    line,
-  ]);
+function sign({ context, options, journal }: Desk, body: ReceiptBody): Promise<void> {
+  return signReceipt(context, journal, options.key, body);
 }

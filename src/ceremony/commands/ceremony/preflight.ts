@@ -2,6 +2,7 @@ import type { ScriptKeys } from '../../keys.ts';
 import type { LoadedScript } from '../../load.ts';
 import type { Context } from '../../../cli/context.ts';
 import { ceremonyTools } from '../ceremony-setting.ts';
+import { walletNodeOpener } from './wallet-node.ts';
 import type { Finding } from '../../findings.ts';
 
 /** What a ceremony would find before anybody is asked, on the real cluster, which is not changed. */
@@ -21,7 +22,12 @@ export async function livePreflight(
   ]);
   const place = await ceremonyPlace(context, cluster, script.namespace, held.login);
   try {
-    return await kind.preflight(script, { ...place, policy, tools, scriptFolder, signal: context.signal }, keys);
+    const walletNode = walletNodeOpener(context, {});
+    return await kind.preflight(
+      script,
+      { ...place, policy, tools, scriptFolder, walletNode, signal: context.signal },
+      keys,
+    );
   } finally {
     await endLogin(context, held);
   }

@@ -35,7 +35,7 @@ export async function giveRemotely(joining: Joining, share: Share): Promise<Answ
 
 async function give(joining: Joining, share: Share): Promise<Answers | Gone> {
   const { task } = joining.invitation;
-  if (task.give === 'nothing' || task.give === 'proof') {
+  if (task.give === 'nothing' || task.give === 'proof' || task.give === 'backup-piece') {
     return { said: [{ peer: 'this machine', request: 'none', answer: 'elsewhere' }] };
   }
   if (task.give === 'unseal') return giveToSealed(joining, task, share);
@@ -71,7 +71,7 @@ function saidOf({ peer, request }: QuorumOperation, answer: Answer, nonce: strin
 
 function operationOf(
   session: Session,
-  task: Exclude<Task, { give: 'unseal' | 'nothing' | 'proof' }>,
+  task: Exclude<Task, { give: 'unseal' | 'nothing' | 'proof' | 'backup-piece' }>,
 ): Promise<ServerOperation> {
   const { give: what, nonce } = task;
   const purpose = what === 'root-token' ? 'generate-root' : task.purpose;

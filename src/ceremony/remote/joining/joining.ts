@@ -63,7 +63,12 @@ export function admitOwn(
 }
 
 /** What the custodian signs, of a share that was given or shown. */
-export function receiptOf(joining: Joining, x: string, fingerprint: string, answers: Answers): ReceiptBody {
+export function receiptOf(
+  joining: Pick<Joining, 'invitation' | 'custodian'>,
+  x: string,
+  fingerprint: string,
+  answers: Answers,
+): ReceiptBody {
   const { invitation, custodian } = joining;
   const { ceremony, step, task, round } = invitation;
   return {

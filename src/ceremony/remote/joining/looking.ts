@@ -31,6 +31,8 @@ export async function lookAtTask(joining: Joining, surveys: readonly PeerSurvey[
       return ['nothing is sent: your share is compared with the roster on this machine'];
     case 'proof':
       return ['nothing is sent: your new share is decrypted on this machine'];
+    case 'backup-piece':
+      return [];
   }
 }
 

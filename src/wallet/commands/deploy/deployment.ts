@@ -46,7 +46,7 @@ export async function deploymentsOf(
     const clusterId = described?.['cluster-id'];
     return {
       ...{ wallet: name, node, threshold: known.wallet.threshold, signingKeys: known.wallet.nodes },
-      ...{ addresses, mount, program: program ?? [], wait },
+      ...{ addresses, mount, program: program ?? [], wait, safeguards: known.wallet },
       ...defined({ namespace: inside, clusterId, tlsRoots }),
     };
   });

@@ -125,7 +125,12 @@ function booting(
   let keys: OpenKeys | undefined;
   let node: Node | undefined;
   const once = async (): Promise<Boot> => {
-    keys ??= await openKeys(context, known, values);
+    if (keys === undefined) {
+      keys = await openKeys(context, known, values, { reading: true });
+      const { absent } = keys.keys.signer;
+      if (absent !== undefined)
+        context.output.warn(`${absent.message}, so it can take part in no refresh. ${absent.hint ?? ''}`);
+    }
     if (node === undefined) {
       node = await openStore(context, known, keys);
       await certify(keys.keys.signer);

@@ -3,6 +3,7 @@ import type { OptionValues } from '../../../cli/command.ts';
 import type { Context } from '../../../cli/context.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { wholeNumber } from '../../../cli/whole-number.ts';
+import type { Wallet } from '../../shares/epochs.ts';
 import { isPinnedKey } from '../../shares/signing.ts';
 import { isWalletName } from '../../shares/statement.ts';
 import { type KnownWallet, nodeOf, type NodeValues } from './wallet.ts';
@@ -95,9 +96,25 @@ export function givenWallet(context: Context, name: string, values: GivenValues)
     }),
   );
   return {
-    ...{ wallet: { name, threshold, nodes }, places: new Map([[node, place]]), tlsRoots },
+    wallet: { name, threshold, nodes, ...safeguardsIn(env) },
+    places: new Map([[node, place]]),
+    tlsRoots,
     sharedBy: () => [],
   };
+}
+
+/** The parts of a wallet that protect its earlier epochs, as `quorate deploy` passes them on. */
+function safeguardsIn(env: Context['env']): Omit<Wallet, 'name' | 'threshold' | 'nodes'> {
+  const formerKeys = wordsOf(env['QUORATE_FORMER_SIGNING_KEYS']).map((word) => {
+    const [, node = '', lastEpoch = '', key = ''] = /^([^=]+)=(\d{1,10}):(.+)$/.exec(word) ?? [];
+    if (isPinnedKey(key)) return { node, key, lastEpoch: Number(lastEpoch) };
+    throw new QuorateError('usage', 'QUORATE_FORMER_SIGNING_KEYS takes NODE=LAST-EPOCH:KEY, separated by spaces');
+  });
+  const backups = new Map(wordsOf(env['QUORATE_BACKUP_NODES']).map((node) => [node, undefined]));
+  const [publicKey] = wordsOf(env['QUORATE_PUBLIC_KEY']?.toLowerCase().replace(/^0x/, ''));
+  const program = env['QUORATE_SHARE_VERIFIER'] ?? '';
+  const verifier = program === '' ? undefined : { program, readsShare: true };
+  return { formerKeys, backups, ...defined({ publicKey, verifier }) };
 }
 
 function wordsOf(variable = ''): readonly string[] {

@@ -1,7 +1,9 @@
 import { defined } from '../../../core/defined.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { tableLines } from '../../../core/layout.ts';
-import { gather, statusOf, type WalletStatus } from '../../shares/relay.ts';
+import { viewOf } from '../../shares/epochs.ts';
+import { gather } from '../../shares/relay.ts';
+import { type Advice, statusOf } from '../../shares/status.ts';
 import { defineCommand } from '../../../cli/command.ts';
 import { exitFor, openStores, operatorLogins } from './stores.ts';
 import { knownWallet, type SharedRoot, sharedRootLines, walletOptions } from './wallet.ts';
@@ -16,6 +18,7 @@ interface Line {
   readonly committed: number;
   readonly next?: number;
   readonly settled: boolean;
+  readonly advice: readonly Advice['code'][];
   /** Nodes whose store was not reached. */
   readonly away: readonly string[];
   readonly sharedRoot: SharedRoot;
@@ -37,12 +40,12 @@ export const command = defineCommand({
       const known = await knownWallet(context, name, values);
       const { reached, shared } = await openStores(context, known, loginAt);
       const { statements, faults } = await gather(known.wallet, reached);
-      const { committed, next, settled } = statusOf(known.wallet, statements);
+      const { committed, next, settled, advice } = statusOf(known.wallet, viewOf(known.wallet, statements));
       const { threshold, nodes } = known.wallet;
       away.push(...faults.values());
       reasons.push(...[...faults].map(([node, { message }]) => `${name}: ${node} was not read: ${message}`));
       const which = { wallet: name, threshold, nodes: [...nodes.keys()].sort() };
-      const where = { committed, settled, ...defined({ next }) };
+      const where = { committed, settled, ...defined({ next }), advice: [...new Set(advice.map(({ code }) => code))] };
       return { ...which, ...where, away: [...faults.keys()], sharedRoot: shared };
     };
     const lines: Line[] = [];
@@ -63,12 +66,19 @@ function row(line: Line): string[] {
   return [line.wallet, line.nodes.join(' '), line.threshold.toString(), epoch, stateWords(line)];
 }
 
-function stateWords({ away, next, settled, committed }: Line & Pick<WalletStatus, 'settled'>): string {
+const ADVICE_WORDS: Readonly<Record<Advice['code'], string>> = {
+  'share-lost': 'a share is lost',
+  'backup-missing': 'a backup is missing',
+  'epoch-kept': 'an earlier epoch is kept',
+  'no-evidence': 'confirmed without evidence',
+};
+
+function stateWords({ away, next, settled, committed, advice }: Line): string {
   const state =
     next !== undefined
       ? `epoch ${next} is in progress`
-      : settled
-        ? 'all nodes agree'
+      : settled || advice.length > 0
+        ? advice.map((code) => ADVICE_WORDS[code]).join('; ') || 'all nodes agree'
         : committed === 0
           ? 'no epoch is committed'
           : 'not all nodes have switched';

@@ -1,86 +1,164 @@
 import { resolve } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
+import { defineCommand, type OptionValues } from '../../../cli/command.ts';
 import type { Context } from '../../../cli/context.ts';
+import { wholeNumber } from '../../../cli/whole-number.ts';
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
 import { readBounded, readSecretDescriptor } from '../../../core/files/files.ts';
-import { LARGEST_SHARE } from '../../shares/envelope.ts';
-import { stage } from '../../shares/node.ts';
-import { defineCommand } from '../../../cli/command.ts';
-import { givenWallet } from './given-wallet.ts';
-import { wholeNumber } from '../../../cli/whole-number.ts';
-import { knownWallet, nodeOptions, openNode, walletOptions } from './wallet.ts';
+import { decodeText } from '../../../core/text.ts';
+import { assertShareSize, MAX_SHARE_BYTES } from '../../shares/envelope.ts';
+import {
+  MAX_DOCUMENT_BYTES,
+  parseCommitment,
+  parseIndex,
+  parseRun,
+  parseScheme,
+  parseShareDocument,
+  type ShareDocument,
+} from '../../shares/share-input.ts';
+import { type NewShare, stage } from '../../shares/stage.ts';
+import { epochOption, parseEpoch, reportStaged } from './staged.ts';
+import { deadlineOf, waitOption } from './node-steps.ts';
+import { nodeWallet, onNodeOptions, openNode, walletArgument } from './open-node.ts';
 
-/** `quorate shares put WALLET`: seals this node's share of an epoch on the node, stores it, and reads it back. */
-export const command = defineCommand({
-  arguments: [{ name: 'WALLET', description: 'a wallet of quorate.yaml' }],
-  options: {
-    ...nodeOptions,
-    ...walletOptions,
-    'epoch': { value: 'N', description: 'epoch of the share' },
-    'scheme': {
-      value: 'NAME',
-      description: 'scheme of the share; feldman-secp256k1 and feldman-ed25519 are checked against the commitment',
-    },
-    'index': { value: 'N', description: "the node's x-coordinate in the scheme" },
-    'commitment': {
-      value: 'HEX',
-      repeat: true,
-      description: "a point of the public commitment, the wallet's public key first; repeat it for each",
-    },
-    'share-file': { value: 'FILE', description: 'file with the share, at most 256 KiB' },
-    'share-fd': { value: 'N', description: 'read the share from this open file descriptor; 0 is standard input' },
+const options = {
+  ...onNodeOptions,
+  'from-json': {
+    description:
+      'the input is a JSON document with the share, its scheme, index, commitment and run (default: standard input)',
   },
+  ...epochOption,
+  'scheme': {
+    value: 'NAME',
+    description: 'scheme of the share; feldman-secp256k1 and feldman-ed25519 are checked against the commitment',
+  },
+  'index': { value: 'N', description: "the node's x-coordinate or party id, in decimal or after 0x" },
+  'commitment': {
+    value: 'HEX',
+    repeat: true,
+    description: "a point of the public commitment, the wallet's public key first; repeat it for each",
+  },
+  'run': { value: 'ID', description: 'id of the protocol run; shares of two runs are never committed together' },
+  'share-file': { value: 'FILE', description: 'file with the share, at most 4 MiB' },
+  'share-fd': { value: 'N', description: 'read the share from this open file descriptor; 0 is standard input' },
+  ...waitOption,
+} as const;
+
+type Values = OptionValues<typeof options>;
+type Described = Omit<ShareDocument, 'share'>;
+
+/** `quorate shares put WALLET`: encrypts this node's share of an epoch on the node, stores it, and reads it back. */
+export const command = defineCommand({
+  arguments: [walletArgument],
+  options,
   examples: [
     {
+      command: 'mpc-keygen | quorate shares put treasury --node north --from-json --wait 600',
+      text: 'on each node, while an operator runs quorate shares refresh',
+    },
+    {
       command:
-        'mpc-keygen | quorate shares put treasury --node north --epoch 1 --scheme cggmp21 --index 1 --share-fd 0',
-      text: 'on the node; the share does not leave it unencrypted',
+        'mpc-keygen | quorate shares put treasury --node north --scheme dkls23 --index 0 --run 7f3a --share-fd 0',
+      text: 'a program that prints only the bytes of its share',
     },
   ],
   async run(context, values, [name = '']) {
-    const known = givenWallet(context, name, values) ?? (await knownWallet(context, name, values));
-    const epoch = wholeNumber(values.epoch, '--epoch');
-    const index = wholeNumber(values.index, '--index');
-    if (values.scheme === undefined) throw new QuorateError('usage', '--scheme is missing');
-    const given = { epoch, index, scheme: values.scheme, commitment: values.commitment ?? [] };
-    const share = await readShare(context, values['share-file'], values['share-fd']);
+    // A pipe can be read only once, so everything that can be refused without the share is refused first.
+    const known = await nodeWallet(context, name, values);
+    const described = describedBy(values);
+    deadlineOf(values.wait);
+    const given = await readNewShare(context, values, described);
     try {
-      const { node, close } = await openNode(context, known, values);
-      try {
-        await stage(known.wallet, node, { ...given, share });
-      } finally {
-        close();
-      }
+      const node = await openNode(context, known, values);
+      const { epoch, commitment } = await stage(known.wallet, node, given);
+      given.share.fill(0);
+      const check =
+        commitment === 'checked'
+          ? 'it matches its commitment'
+          : known.wallet.verifier?.readsShare === true
+            ? 'the verifier accepts it'
+            : 'its content was not checked';
+      return await reportStaged(context, known, node, {
+        epoch,
+        wait: values.wait,
+        note: `stored and read back; ${check}`,
+      });
     } finally {
-      share.fill(0);
+      given.share.fill(0);
     }
-    context.output.result({ wallet: name, node: values.node, epoch, staged: true }, () => [
-      `staged epoch ${epoch} of ${name}: stored and verified`,
-    ]);
-    return undefined;
   },
 });
 
-async function readShare(
-  context: Context,
-  file: string | undefined,
-  descriptor: string | undefined,
-): Promise<Uint8Array> {
+function describedBy(values: Values): Described {
+  const { scheme, index, commitment, run } = values;
+  const described = {
+    scheme: scheme === undefined ? undefined : parseScheme(scheme),
+    index: index === undefined ? undefined : parseIndex(index),
+    commitment: commitment && parseCommitment(commitment),
+    run: run === undefined ? undefined : parseRun(run),
+    epoch: parseEpoch(values.epoch),
+  };
+  if (values['from-json'] !== true) complete(described, new Uint8Array());
+  return described;
+}
+
+function complete({ scheme, index, commitment = [], run, epoch }: Described, share: Uint8Array): NewShare {
+  if (scheme !== undefined && index !== undefined) return { share, scheme, index, commitment, run, epoch };
+  const missing = scheme === undefined ? 'scheme' : 'index';
+  throw new QuorateError('usage', `--${missing} is missing`, {
+    hint: `Give the option, or "${missing}" in a JSON document with --from-json.`,
+  });
+}
+
+async function readNewShare(context: Context, values: Values, described: Described): Promise<NewShare> {
+  const isDocument = values['from-json'] === true;
+  const bytes = await readInput(context, values, isDocument ? MAX_DOCUMENT_BYTES : MAX_SHARE_BYTES);
+  if (!isDocument) return complete(described, bytes);
+  let document: ShareDocument | undefined;
+  try {
+    document = parseShareDocument(decodeText(bytes, 'the share document'));
+    assertShareSize(document.share);
+    return complete(merge(described, document), document.share);
+  } catch (error) {
+    document?.share.fill(0);
+    throw error;
+  } finally {
+    bytes.fill(0);
+  }
+}
+
+/** Options fill in the values that a document lacks, and never overrule it. */
+function merge(options: Described, document: Described): Described {
+  const either = <K extends keyof Described>(key: K): Described[K] => {
+    if (options[key] === undefined) return document[key];
+    if (document[key] === undefined || isDeepStrictEqual(options[key], document[key])) return options[key];
+    throw new QuorateError('usage', `--${key} and the document give different values`, { hint: 'Nothing was stored.' });
+  };
+  return {
+    scheme: either('scheme'),
+    index: either('index'),
+    commitment: either('commitment'),
+    run: either('run'),
+    epoch: either('epoch'),
+  };
+}
+
+async function readInput(context: Context, values: Values, limit: number): Promise<Uint8Array> {
+  const file = values['share-file'];
+  const descriptor = values['share-fd'] ?? (file === undefined && values['from-json'] === true ? '0' : undefined);
   if ((file === undefined) === (descriptor === undefined)) {
     throw new QuorateError('usage', 'where is the share? Give either --share-file or --share-fd', {
       hint: 'It cannot be an argument, which other users could see.',
     });
   }
   if (file !== undefined) {
-    return readBounded(resolve(context.cwd, file), LARGEST_SHARE).catch((error: unknown) => {
+    return readBounded(resolve(context.cwd, file), limit).catch((error: unknown) => {
       if (!isQuorateError(error, 'file-missing')) throw error;
-      // Not named: somebody may have given the share in the place of its file.
+      // The name is not repeated: it may be the share itself.
       throw new QuorateError('file-missing', 'the file given with --share-file does not exist');
     });
   }
-  const secret = await readSecretDescriptor(wholeNumber(descriptor, '--share-fd', 0), {
-    limit: LARGEST_SHARE,
-    form: 'bytes',
-  });
+  const secret = await readSecretDescriptor(wholeNumber(descriptor, '--share-fd', 0), { limit, form: 'bytes' });
   try {
     return secret.expose((bytes) => Uint8Array.from(bytes));
   } finally {

@@ -1,36 +1,35 @@
 import { isDeepStrictEqual } from 'node:util';
-import type { Context } from '../../../cli/context.ts';
-import { EXIT, type Exit, QuorateError } from '../../../core/errors.ts';
-import type { Published, Wallet } from '../../shares/epochs.ts';
-import { abandon, advance, checkShare } from '../../shares/node.ts';
-import type { Node } from '../../shares/ports.ts';
-import { relay, statusOf } from '../../shares/relay.ts';
 import { defineCommand } from '../../../cli/command.ts';
-import { givenWallet } from './given-wallet.ts';
+import type { Context } from '../../../cli/context.ts';
 import { wholeNumber } from '../../../cli/whole-number.ts';
-import { exitFor, openStores, statusJson, statusLines } from './stores.ts';
+import { EXIT, type Exit, QuorateError } from '../../../core/errors.ts';
+import { abandon } from '../../shares/abandon.ts';
+import { isChecked } from '../../shares/commitment.ts';
+import { isHopeless, type Published, viewOf, type Wallet } from '../../shares/epochs.ts';
+import { relay } from '../../shares/relay.ts';
+import { statusOf } from '../../shares/status.ts';
 import {
-  type KnownWallet,
-  knownWallet,
-  nodeOptions,
-  type NodeValues,
-  openNode,
-  sharedRootLines,
-  walletOptions,
-} from './wallet.ts';
-
-const FIRST_PAUSE = 250;
-const LONGEST_PAUSE = 2000;
-const NEW_SNAPSHOT =
-  'older snapshots of this cluster only contain shares that can no longer be decrypted: take a new snapshot, and destroy the old ones';
+  deadlineOf,
+  FIRST_PAUSE_MS,
+  followWallet,
+  longer,
+  pauseFor,
+  progressExit,
+  progressLines,
+} from './node-steps.ts';
+import { nodeWallet, onNodeOptions, openNode, walletArgument } from './open-node.ts';
+import { reportStatus } from './status-report.ts';
+import { exitFor, openStores } from './stores.ts';
+import { runPublicVerifier } from './verifier.ts';
+import { type DescribedWallet, knownWallet } from './wallet.ts';
 
 /** `quorate shares refresh WALLET`: brings the nodes to the next epoch; run by operators and, with --node, on each node. */
 export const command = defineCommand({
-  arguments: [{ name: 'WALLET', description: 'a wallet of quorate.yaml' }],
+  arguments: [walletArgument],
   options: {
-    ...nodeOptions,
-    ...walletOptions,
+    ...onNodeOptions,
     wait: { value: 'SECONDS', description: 'wait until every node has switched, at most this long' },
+    next: { description: 'for an operator, with --wait: wait for a new epoch, even if no node has staged it yet' },
     abandon: {
       value: 'EPOCH',
       description:
@@ -41,126 +40,82 @@ export const command = defineCommand({
   examples: [
     {
       command: 'quorate shares refresh treasury --node north',
-      text: 'on a node: takes its next step (sign, acknowledge or retire)',
+      text: 'on a node: takes its next steps (sign, back up, confirm, retire)',
     },
     {
-      command: 'quorate shares refresh treasury --wait 600',
+      command: 'quorate shares refresh treasury --next --wait 600',
       text: 'by an operator: copies the statements of the nodes to each other',
     },
   ],
   async run(context, values, [name = '']) {
-    const until = Date.now() + 1000 * (values.wait === undefined ? 0 : wholeNumber(values.wait, '--wait', 0));
+    const until = deadlineOf(values.wait);
     if (values.abandon !== undefined && values.node === undefined) {
       throw new QuorateError('usage', '--abandon only works on a node, with --node');
     }
-    if (values.node === undefined) return carry(context, await knownWallet(context, name, values), until);
-    const known = givenWallet(context, name, values) ?? (await knownWallet(context, name, values));
-    return onNode(context, known, values, until);
-  },
-});
-
-async function onNode(
-  context: Context,
-  known: KnownWallet,
-  values: NodeValues & { readonly abandon?: string },
-  until: number,
-): Promise<Exit> {
-  const { node: opened, close } = await openNode(context, known, values);
-  const { node, changed } = watched(opened);
-  const did: string[] = [];
-  try {
+    if (values.next === true && (values.node !== undefined || values.wait === undefined)) {
+      throw new QuorateError('usage', '--next needs --wait, and is for an operator, without --node');
+    }
+    if (values.node === undefined) {
+      return copyStatements(context, await knownWallet(context, name, values), until, values.next === true);
+    }
+    const known = await nodeWallet(context, name, values);
+    const node = await openNode(context, known, values);
+    const done: string[] = [];
     if (values.abandon !== undefined) {
       const epoch = wholeNumber(values.abandon, '--abandon');
       const what = await abandon(known.wallet, node, epoch);
-      did.push(`abandoned ${what === 'share' ? 'its share of ' : ''}epoch ${epoch}`);
+      done.push(`abandoned ${what === 'share' ? 'its share of ' : ''}epoch ${epoch}`);
     }
-    for (;;) {
-      const { steps, waitsFor } = await takeSteps(known.wallet, node);
-      did.push(...steps);
-      if (waitsFor === undefined || Date.now() >= until) {
-        // What its store lost since is not to be found out when the node starts.
-        if (did.length === 0) await checkShare(known.wallet, node);
-        if (did.some((step) => step.startsWith('retired'))) context.output.warn(NEW_SNAPSHOT);
-        const waits = waitsFor === undefined ? [] : [`waiting for the ${waitsFor} of other nodes`];
-        context.output.result({ wallet: known.wallet.name, node: node.name, did, waitsFor: waitsFor ?? null }, () =>
-          [...did, ...waits].length === 0 ? ['nothing to do'] : [...did, ...waits],
-        );
-        return waitsFor === undefined ? EXIT.done : EXIT.sealed;
-      }
-      for (let pause = FIRST_PAUSE; Date.now() < until; pause = longer(pause)) {
-        await sleep(pause, context.signal);
-        if (await changed()) break;
-      }
-    }
-  } finally {
-    close();
-  }
-}
+    const progress = await followWallet(context, known, node, until, { done });
+    const lines = progressLines(progress);
+    context.output.result(
+      { wallet: name, node: node.name, did: progress.did, waitsFor: progress.waitsFor ?? null },
+      () => (lines.length === 0 ? ['nothing to do'] : lines),
+    );
+    return progressExit(progress);
+  },
+});
 
-/**
- * The node, and whether its store says anything else than when it last took a step, or looked for one: only then is there
- * another to take, and a step reads the encrypted shares, too.
- */
-export function watched({ store, ...node }: Node): { readonly node: Node; readonly changed: () => Promise<boolean> } {
-  let seen: readonly Published[] = [];
-  const statements = async (): Promise<readonly Published[]> => (seen = await store.statements());
-  return {
-    node: { ...node, store: { ...store, statements } },
-    changed: async () => !isDeepStrictEqual(seen, await store.statements()),
-  };
-}
-
-/**
- * Takes every step that a node can take now. @returns them in words, and what it waits for, if anything.
- * @throws QuorateError `outcome-unknown` when it comes to one again, which could go on for ever; as `advance`.
- */
-export async function takeSteps(
-  wallet: Wallet,
-  node: Node,
-): Promise<{ readonly steps: readonly string[]; readonly waitsFor: string | undefined }> {
-  const steps: string[] = [];
-  for (;;) {
-    const step = await advance(wallet, node);
-    if (step.did === 'nothing') return { steps, waitsFor: step.waitsFor };
-    const words = `${step.did} epoch ${step.epoch}`;
-    if (steps.includes(words)) {
-      throw new QuorateError('outcome-unknown', `${node.name} ${words}, but its store did not keep that`, {
-        hint: 'Somebody else is writing there. Check the policies, and try again: nothing is lost.',
-      });
-    }
-    steps.push(words);
-  }
-}
-
-async function carry(context: Context, known: KnownWallet, until: number): Promise<Exit> {
+async function copyStatements(context: Context, known: DescribedWallet, until: number, next: boolean): Promise<Exit> {
+  const { wallet } = known;
   const { reached, shared } = await openStores(context, known);
-  let before: readonly Published[] = [];
-  for (let pause = FIRST_PAUSE; ; pause = longer(pause)) {
-    const gathered = await relay(known.wallet, reached);
-    const status = statusOf(known.wallet, gathered.statements);
-    if (status.settled || Date.now() >= until) {
-      const told = { ...gathered, lacks: new Map([...gathered.lacks].map(([node]) => [node, 0])) };
-      context.output.result(
-        { ...statusJson(known.wallet.name, status, told), carried: gathered.carried, sharedRoot: shared },
-        () => [...statusLines(status, told), ...sharedRootLines(shared)],
-      );
+  const check = verifyStagedEpochs(context, wallet);
+  let before: readonly Published[] | undefined;
+  let wanted: number | undefined;
+  for (let pause = FIRST_PAUSE_MS; ; pause = longer(pause)) {
+    const gathered = await relay(wallet, reached, check);
+    const status = statusOf(wallet, viewOf(wallet, gathered.statements));
+    wanted ??= status.committed + (next ? 1 : 0);
+    const isDone = status.settled && status.committed >= wanted;
+    if (isDone || Date.now() >= until) {
+      const copied = { ...gathered, lacks: new Map([...gathered.lacks].map(([node]) => [node, 0])) };
+      reportStatus(context, known, copied, shared, { carried: gathered.carried });
       if (gathered.faults.size > 0) return exitFor([...gathered.faults.values()]);
-      return status.settled ? EXIT.done : EXIT.sealed;
+      return isDone ? EXIT.done : EXIT.sealed;
     }
-    if (!isDeepStrictEqual(before, gathered.statements)) pause = FIRST_PAUSE;
+    if (before === undefined) context.output.say('waiting for the nodes');
+    if (!isDeepStrictEqual(before, gathered.statements)) pause = FIRST_PAUSE_MS;
     before = gathered.statements;
-    await sleep(pause, context.signal);
+    await pauseFor(pause, context.signal);
   }
 }
 
-/** What follows a change comes soon; a node that is away can take hours. */
-function longer(pause: number): number {
-  return Math.min(2 * pause, LONGEST_PAUSE);
-}
-
-async function sleep(milliseconds: number, signal: AbortSignal): Promise<void> {
-  const { setTimeout } = await import('node:timers/promises');
-  await setTimeout(milliseconds, undefined, { signal }).catch(() => {
-    throw new QuorateError('cancelled', 'cancelled; nothing is lost, and you can continue at any time');
-  });
+/**
+ * A verifier of public data may be installed on the operator's machine alone. While it refuses an epoch, the last staged
+ * share is not copied, so the epoch cannot be committed.
+ */
+function verifyStagedEpochs(context: Context, wallet: Wallet): (statements: readonly Published[]) => Promise<void> {
+  const { verifier } = wallet;
+  const passed = new Set<number>();
+  return async (statements) => {
+    if (verifier === undefined || verifier.readsShare) return;
+    const { epochs, committed } = viewOf(wallet, statements);
+    for (const one of epochs.values()) {
+      const headers = [...one.staged.values()].map(({ header }) => header);
+      const isComplete = one.epoch > committed && headers.length === wallet.nodes.size && !isHopeless(one);
+      if (!isComplete || passed.has(one.epoch) || headers.some(({ scheme }) => isChecked(scheme))) continue;
+      await runPublicVerifier(context, verifier.program, headers);
+      passed.add(one.epoch);
+    }
+  };
 }

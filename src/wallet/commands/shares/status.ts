@@ -1,11 +1,12 @@
 import { resolve } from 'node:path';
 import { replaceFile } from '../../../core/files/files.ts';
-import { gather, statusOf } from '../../shares/relay.ts';
+import { gather } from '../../shares/relay.ts';
 import { defineCommand } from '../../../cli/command.ts';
-import { exitFor, openStores, statusJson, statusLines } from './stores.ts';
-import { knownWallet, sharedRootLines, walletOptions } from './wallet.ts';
+import { reportStatus } from './status-report.ts';
+import { exitFor, openStores } from './stores.ts';
+import { knownWallet, walletOptions } from './wallet.ts';
 
-/** `quorate shares status WALLET`: what every node has stated, from anywhere, without a secret. */
+/** `quorate shares status WALLET`: the nodes' statements, and the losses that the wallet survives. It reads no secret. */
 export const command = defineCommand({
   arguments: [{ name: 'WALLET', description: 'a wallet of quorate.yaml' }],
   options: {
@@ -22,7 +23,6 @@ export const command = defineCommand({
     const known = await knownWallet(context, name, values);
     const { reached, shared } = await openStores(context, known);
     const gathered = await gather(known.wallet, reached);
-    const status = statusOf(known.wallet, gathered.statements);
     if (values.export !== undefined) {
       const text = `${JSON.stringify({ wallet: name, stores: Object.fromEntries(gathered.lists) })}\n`;
       await replaceFile(resolve(context.cwd, values.export), text);
@@ -33,10 +33,7 @@ export const command = defineCommand({
         );
       }
     }
-    context.output.result({ ...statusJson(name, status, gathered), sharedRoot: shared }, () => [
-      ...statusLines(status, gathered),
-      ...sharedRootLines(shared),
-    ]);
+    reportStatus(context, known, gathered, shared);
     return exitFor([...gathered.faults.values()]);
   },
 });

@@ -1,39 +1,71 @@
+import { defineCommand } from '../../../cli/command.ts';
 import type { Context } from '../../../cli/context.ts';
-import { EXIT, isQuorateError, QuorateError } from '../../../core/errors.ts';
-import { tableLines } from '../../../core/layout.ts';
+import { EXIT, type Exit, isQuorateError, QuorateError } from '../../../core/errors.ts';
+import { hangingLines } from '../../../core/layout.ts';
 import { verifyPublic } from '../../shares/commitment.ts';
-import type { Header } from '../../shares/envelope.ts';
+import type { Wallet } from '../../shares/epochs.ts';
 import type { Reached } from '../../shares/relay.ts';
 import { type CheckPublic, type Finding, type SeenStore, verifyWallet } from '../../shares/verify.ts';
-import { defineCommand } from '../../../cli/command.ts';
+import { nodeWallet, onNodeOptions, openNode, walletArgument } from './open-node.ts';
+import { warnOfSingleLoss } from './status-report.ts';
 import { exitFor, openStores } from './stores.ts';
-import { knownWallet, sharedRootLines, walletOptions } from './wallet.ts';
+import { runVerifier } from './verifier.ts';
+import { type KnownWallet, knownWallet, type SharedRoot, sharedRootLines } from './wallet.ts';
 
-const VERIFIER_TIMEOUT = 60_000;
-
-/** `quorate shares verify WALLET`: signatures, commit records, commitments and stored shares, without decrypting. */
+/** `quorate shares verify WALLET`: checks all stores without decrypting, or decrypts the share of the node that it runs on. */
 export const command = defineCommand({
-  arguments: [{ name: 'WALLET', description: 'a wallet of quorate.yaml' }],
-  options: walletOptions,
+  arguments: [walletArgument],
+  options: {
+    ...onNodeOptions,
+    node: { value: 'NAME', description: 'on this node: decrypt its share, and read its backups' },
+  },
   examples: [
     {
       command: 'quorate shares verify treasury',
       text: 'exit 5 if something is wrong, 2 if a store cannot be reached, 3 if it is sealed',
     },
+    { command: 'quorate shares verify treasury --node north', text: 'every night, on each node; changes nothing' },
   ],
   async run(context, values, [name = '']) {
-    const known = await knownWallet(context, name, values);
-    const { reached, shared } = await openStores(context, known);
-    const stores = await Promise.all(reached.map(seenStore));
-    const findings = await verifyWallet(known.wallet, stores, publicChecker(context, known.verifier));
-    context.output.result({ wallet: name, findings, sharedRoot: shared }, () => [
-      ...findingLines(context, findings),
-      ...sharedRootLines(shared),
-    ]);
-    if (findings.some(({ verdict }) => verdict === 'wrong')) return EXIT.unverified;
-    return exitFor(stores.flatMap(({ statements }) => (statements instanceof QuorateError ? [statements] : [])));
+    if (values.node === undefined) {
+      if (values.home !== undefined) throw new QuorateError('usage', '--home goes with --node');
+      const known = await knownWallet(context, name, values);
+      const { reached, shared } = await openStores(context, known);
+      const stores = await Promise.all(reached.map(seenStore));
+      const findings = await verifyWallet(known.wallet, stores, publicChecker(context, known.wallet));
+      const exit = report(context, known, findings, shared, stores);
+      context.output.say(`No share was decrypted. On each node: quorate shares verify ${name} --node NODE`);
+      return exit;
+    }
+    const known = await nodeWallet(context, name, values);
+    const node = await openNode(context, known, values, { reading: true });
+    const stores = [await seenStore({ node: node.name, store: node.store })];
+    const { verifyNode } = await import('./verify-node.ts');
+    const findings = [
+      ...(await verifyWallet(known.wallet, stores, publicChecker(context, known.wallet, { isOptional: true }))),
+      ...(stores.some(({ statements }) => statements instanceof QuorateError)
+        ? []
+        : await verifyNode(context, known, node, values)),
+    ];
+    return report(context, known, findings, [], stores);
   },
 });
+
+function report(
+  context: Context,
+  known: KnownWallet,
+  findings: readonly Finding[],
+  shared: SharedRoot,
+  stores: readonly SeenStore[],
+): Exit {
+  context.output.result({ wallet: known.wallet.name, findings, sharedRoot: shared }, () => [
+    ...findingLines(context, findings),
+    ...sharedRootLines(shared),
+  ]);
+  warnOfSingleLoss(context, known);
+  if (findings.some(({ verdict }) => verdict === 'wrong')) return EXIT.unverified;
+  return exitFor(stores.flatMap(({ statements }) => (statements instanceof QuorateError ? [statements] : [])));
+}
 
 async function seenStore({ node, store, fault }: Reached): Promise<SeenStore> {
   if (store === undefined) {
@@ -53,56 +85,37 @@ async function orFault<T>(reading: Promise<T>): Promise<T | QuorateError> {
   }
 }
 
-/** Knows Feldman's commitments itself; for other schemes the configured program decides, by its exit status. */
-function publicChecker(context: Context, verifier: string | undefined): CheckPublic {
+/**
+ * Checks Feldman commitments itself, and asks the verifier about other schemes. A verifier that reads shares only runs on
+ * nodes. @param isOptional the verifier need not be installed on this machine.
+ */
+function publicChecker(context: Context, { verifier }: Wallet, { isOptional = false } = {}): CheckPublic {
   return async (headers) => {
-    const keys = new Set<string>();
-    for (const header of headers) {
-      const key = await verifyPublic(header);
-      if (key === undefined) return { by: await askVerifier(context, verifier, headers) };
-      keys.add(key);
+    const [publicKey] = await Promise.all(headers.map(verifyPublic));
+    if (publicKey !== undefined) return { publicKey, by: 'quorate' };
+    if (verifier === undefined || verifier.readsShare) return { by: 'nobody' };
+    try {
+      await runVerifier(context, verifier.program, headers);
+      return { by: 'verifier' };
+    } catch (error) {
+      if (isOptional && isQuorateError(error, 'program-missing')) return { by: 'nobody' };
+      throw error;
     }
-    const [publicKey = ''] = keys;
-    return { publicKey, by: 'quorate' };
   };
-}
-
-async function askVerifier(
-  context: Context,
-  verifier: string | undefined,
-  headers: readonly Header[],
-): Promise<'verifier' | 'nobody'> {
-  if (verifier === undefined) return 'nobody';
-  const { run } = await context.programs();
-  const [first] = headers;
-  const asked = {
-    ...{ wallet: first?.wallet, epoch: first?.epoch, scheme: first?.scheme, threshold: first?.threshold },
-    ...{ previous: first?.previous, commitment: first?.commitment },
-    nodes: headers.map(({ node, index }) => ({ node, index })),
-  };
-  const { status } = await run({
-    program: verifier,
-    args: [],
-    stdin: new TextEncoder().encode(`${JSON.stringify(asked)}\n`),
-    statuses: [0, 1],
-    timeout: VERIFIER_TIMEOUT,
-    signal: context.signal,
-    hint: 'A verifier must exit with 0 for a valid commitment, and with 1 for an invalid one.',
-  });
-  if (status === 0) return 'verifier';
-  throw new QuorateError('commitment-mismatch', 'the verifier says that its public commitment is invalid');
 }
 
 function findingLines({ output: { paint } }: Context, findings: readonly Finding[]): string[] {
   const words = {
-    good: paint.good('good'),
-    open: paint.strong('open'),
+    good: paint.good('good '),
+    open: paint.strong('open '),
     wrong: paint.bad('WRONG'),
-    unreachable: paint.bad('AWAY'),
+    unreachable: paint.bad('AWAY '),
   };
-  const rows = findings.map(({ verdict, node, epoch, text }) => {
-    const where = [...(epoch === undefined ? [] : [`epoch ${epoch}`]), ...(node === undefined ? [] : [node])];
-    return [words[verdict], where.join(', '), text];
-  });
-  return tableLines(rows);
+  const subjects = findings.map(({ node, epoch }) =>
+    [...(epoch === undefined ? [] : [`epoch ${epoch}`]), ...(node === undefined ? [] : [node])].join(', '),
+  );
+  const width = Math.max(0, ...subjects.map(({ length }) => length));
+  return findings.flatMap(({ verdict, text }, at) =>
+    hangingLines(`${words[verdict]}  ${(subjects[at] ?? '').padEnd(width)}  `, text),
+  );
 }

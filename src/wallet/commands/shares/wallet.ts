@@ -20,8 +20,8 @@ export interface KnownWallet {
   readonly places: ReadonlyMap<string, Place>;
   /** The root certificates for TLS between the nodes, by node: those that are pinned. */
   readonly tlsRoots: ReadonlyMap<string, string>;
-  /** A program that checks public commitments of schemes that are not known here. */
-  readonly verifier?: string;
+  /** The part of quorate.yaml that describes the wallet, unless options and environment do. */
+  readonly config?: WalletConfig;
   /**
    * Nodes that share a cluster, where that is accepted: by what is described, and by the ids that the clusters give
    * themselves. @throws QuorateError `policy` where it is not accepted.
@@ -88,7 +88,6 @@ export async function knownWallet(
   };
   sharedBy();
   refuseSamePlace(name, found, clusters);
-  const nodes = new Map(Object.entries(found.nodes).map(([node, { 'signing-key': key }]) => [node, key]));
   const places = new Map(
     Object.entries(found.nodes).map(([node, { cluster, namespace, mount, auth }]): [string, Place] => {
       const clusterId = clusters[cluster]?.['cluster-id'];
@@ -98,9 +97,8 @@ export async function knownWallet(
   const tlsRoots = new Map(
     Object.entries(found.nodes).flatMap(([node, { 'tls-root': root }]) => (root === undefined ? [] : [[node, root]])),
   );
-  const verifier = typeof found.verifier === 'string' ? found.verifier : found.verifier?.program;
-  const wallet = { name, threshold: found.threshold, nodes };
-  return { wallet, places, tlsRoots, config: found, sharedBy, ...defined({ verifier }) };
+  const { pinnedWallet } = await import('../../shares/pinned-wallet.ts');
+  return { wallet: pinnedWallet(name, found), places, tlsRoots, config: found, sharedBy };
 }
 
 export function homeOf(context: Context, home: string | undefined): string {
@@ -145,9 +143,16 @@ export interface OpenKeys extends Omit<Node, 'store'> {
 
 /**
  * The keys of this machine, as a node of the wallet, in files or in its token. Close them.
- * @throws QuorateError `usage` without a name; `key-unusable` when its signing key is not the one that is pinned.
+ * @param reading the command only reads shares, which a node can do without its signing key.
+ * @throws QuorateError `usage` without a name; `file-missing`, `hsm-key-missing` or `key-unusable` when it does not have
+ * the pinned signing key.
  */
-export async function openKeys(context: Context, known: KnownWallet, values: NodeValues): Promise<OpenKeys> {
+export async function openKeys(
+  context: Context,
+  known: KnownWallet,
+  values: NodeValues,
+  { reading = false } = {},
+): Promise<OpenKeys> {
   const name = nodeOf(context, values.node);
   const home = homeOf(context, values.home);
   const { fileKeys, stateFile } = await import('../../shares/home.ts');
@@ -157,29 +162,23 @@ export async function openKeys(context: Context, known: KnownWallet, values: Nod
     held === undefined
       ? await fileKeys(home, known.wallet.name, context.env['CREDENTIALS_DIRECTORY'])
       : await (await import('../../shares/token-keys.ts')).tokenKeys(held.session, known.wallet.name);
-  const pinned = known.wallet.nodes.get(name);
-  if (pinned !== undefined && pinned !== keys.signer.key) {
-    throw new QuorateError('key-unusable', `the signing key in ${home} is not that of ${name} in quorate.yaml`, {
-      hint: 'Is this the right node, and the right --home? A new key has to be added to quorate.yaml on every machine.',
-    });
-  }
-  return { name, state: stateFile(home, known.wallet.name), keys, close: () => held?.close() };
+  const opened = { name, state: stateFile(home, known.wallet.name), keys, close: () => held?.close() };
+  const { key } = keys.signer;
+  const absent = keys.signer.absent ?? findOtherKey(known.wallet, name, key, home);
+  if (absent === undefined) return opened;
+  const isOtherNode = [...known.wallet.nodes.values()].includes(key);
+  if (!reading || isOtherNode || (await keys.epochs().catch(() => [])).length === 0) throw absent;
+  const { absentSigner } = await import('../../shares/signing.ts');
+  return { ...opened, keys: { ...keys, signer: absentSigner(absent) } };
 }
 
-interface OpenNode {
-  readonly node: Node;
-  readonly close: () => void;
-}
-
-/** This machine, as a node of the wallet. Close it. @throws QuorateError as `openKeys` and `openStore`. */
-export async function openNode(context: Context, known: KnownWallet, values: NodeValues): Promise<OpenNode> {
-  const opened = await openKeys(context, known, values);
-  try {
-    return { node: await openStore(context, known, opened), close: opened.close };
-  } catch (error) {
-    opened.close();
-    throw error;
-  }
+function findOtherKey(wallet: Wallet, node: string, key: string, home: string): QuorateError | undefined {
+  if ((wallet.nodes.get(node) ?? key) === key) return undefined;
+  return new QuorateError('key-unusable', `the signing key in ${home} is not that of ${node} in quorate.yaml`, {
+    hint:
+      'Check --node and --home. If this is a new key, an operator pins it, and gives every machine the changed file: ' +
+      `quorate shares replace-key ${wallet.name} --node ${node} --key ${key}`,
+  });
 }
 
 /**

@@ -1,7 +1,7 @@
 import { beforeAll, describe, expect, it } from 'vitest';
 import { ABANDONED } from '../../../../src/wallet/shares/epochs.ts';
 import { kvStore } from '../../../../src/wallet/shares/kv-store.ts';
-import { abandon, advance, stage } from '../../../../src/wallet/shares/node.ts';
+import { advance } from '../../../../src/wallet/shares/node.ts';
 import { relay } from '../../../../src/wallet/shares/relay.ts';
 import { signStatement, statementText } from '../../../../src/wallet/shares/statement.ts';
 import { strikable, STRIKES, type StruckWallet } from '../../shares/struck-move.ts';
@@ -19,6 +19,8 @@ import {
   shareOf,
   statementsIn,
 } from '../../../support/wallet.ts';
+import { abandon } from '../../../../src/wallet/shares/abandon.ts';
+import { stage } from '../../../../src/wallet/shares/stage.ts';
 
 const shared = sharedWallet();
 let struckWallet: StruckWallet;
@@ -78,7 +80,7 @@ describe('the stores of a wallet', () => {
     const [north] = nodes;
     if (north === undefined) throw new Error('there are two');
     const reached = nodes.map(({ name, store }) => ({ node: name, store }));
-    const put = (node: (typeof nodes)[number], epoch: number): Promise<void> => {
+    const put = (node: (typeof nodes)[number], epoch: number): Promise<unknown> => {
       const what = { epoch, scheme: 'opaque', index: nodes.indexOf(node) + 1, commitment: [] };
       return stage(wallet, node, { ...what, share: new Uint8Array([epoch]) });
     };

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { takeSteps, watched } from '../../../../src/wallet/commands/shares/refresh.ts';
+import { takeSteps, watched } from '../../../../src/wallet/commands/shares/node-steps.ts';
 import { makeWorld } from '../../shares/world.ts';
 
 describe('the steps that a node can take', () => {

@@ -1,0 +1,123 @@
+import { join } from 'node:path';
+import type { Context } from '../../../cli/context.ts';
+import { QuorateError } from '../../../core/errors.ts';
+import { hangingLines } from '../../../core/layout.ts';
+import type { Secret } from '../../../core/secret.ts';
+import { encryptPiece, verifyRecipient } from '../../../wallet/backup/hand-over.ts';
+import { parseManifest, type SignedManifest, verifyManifest } from '../../../wallet/backup/manifest.ts';
+import { findCustodian, identifyPiece } from '../../../wallet/backup/pieces.ts';
+import { knownWallet } from '../../../wallet/commands/shares/wallet.ts';
+import { sha256 } from '../../../wallet/shares/envelope.ts';
+import type { RestoreShareScript } from '../../kinds/restore-share/script.ts';
+import type { LoadedScript } from '../../load.ts';
+import { type Invitation, invitationWords } from '../../remote/invitation.ts';
+import { receiptOf } from '../../remote/joining/joining.ts';
+import { journalAt, receiptName } from '../../remote/joining/journal.ts';
+import type { Task } from '../../remote/task.ts';
+import { readShareSource, type ShareSource } from '../share-sources.ts';
+import { showReceipt, signReceipt } from './joiner-receipt.ts';
+import { agree } from './joiner-screen.ts';
+
+type PieceTask = Extract<Task, { give: 'backup-piece' }>;
+
+interface RestoreJoining {
+  readonly invitation: Invitation;
+  readonly as: string;
+  readonly key: string;
+  readonly source?: ShareSource;
+  readonly words?: string;
+  readonly receipt?: string;
+}
+
+/**
+ * Hands a custodian's piece of a backup to the restoring node. The custodian's own quorate.yaml decides which node that is:
+ * its pinned key must have signed the recipient key. No server is contacted.
+ */
+export async function joinRestore(
+  context: Context,
+  options: RestoreJoining,
+  loaded: LoadedScript,
+  task: PieceTask,
+): Promise<void> {
+  const { invitation, key } = options;
+  const signed = parseManifest(task.manifest.text, task.manifest.signature);
+  const { header } = signed.manifest;
+  const script = loaded.script as Partial<RestoreShareScript>;
+  if (script.ceremony !== 'restore-share' || script.wallet !== header.wallet || script.node !== header.node) {
+    throw new QuorateError('invitation-invalid', 'the invitation asks for a backup that its script does not name', {
+      hint: 'Give no piece, and call the administrator.',
+    });
+  }
+  const { wallet } = await knownWallet(context, header.wallet, { 'accept-shared-root': true });
+  verifyManifest(wallet, signed);
+  verifyRecipient(wallet, signed, task);
+  const custodian = findCustodian(signed.manifest, options.as);
+  const { sshKeygen } = await context.programs();
+  if ((await sshKeygen.fingerprint(key, context.signal)) !== custodian.ssh) {
+    throw new QuorateError('key-unusable', `${key} is not the SSH key that the backup has for ${custodian.name}`, {
+      hint:
+        custodian.ssh === undefined
+          ? 'It has none, so you can only take part at the node.'
+          : `Its fingerprint is ${custodian.ssh}.`,
+    });
+  }
+  const journal = journalAt(options.receipt ?? join(context.cwd, receiptName(invitation, custodian.name)), invitation);
+  const before = await journal.read();
+  if (before.kind === 'done') {
+    showReceipt(context, journal, before.body, before.line);
+    return;
+  }
+  showRequest(context, invitation, script, signed);
+  await agree(context, invitation, options.words);
+  const piece = await readPiece(context, options.source, task, custodian);
+  try {
+    const { x } = identifyPiece(signed.manifest, piece, custodian.name);
+    const said = [{ peer: header.node, request: 'backup piece', answer: 'elsewhere' as const }];
+    const body = receiptOf({ invitation, custodian: custodian.name }, x, custodian.piece, { said });
+    await signReceipt(context, journal, key, { ...body, piece: await encryptPiece(task, piece) });
+  } finally {
+    piece.wipe();
+  }
+}
+
+/** Only the message that the manifest names is decrypted, so an invitation cannot use the custodian's key for another. */
+async function readPiece(
+  context: Context,
+  source: ShareSource | undefined,
+  { messages }: PieceTask,
+  { name, encrypted }: { readonly name: string; readonly encrypted: string },
+): Promise<Secret> {
+  const { gpg } = await context.programs();
+  const options = { signal: context.signal };
+  if (source !== undefined) return readShareSource(context, gpg, source, options);
+  const message = Buffer.from(messages.find(({ holder }) => holder === name)?.ciphertext ?? '', 'base64');
+  if (sha256(message) === encrypted) return gpg.decrypt(message, options);
+  throw new QuorateError('invitation-invalid', `the invitation does not have the piece of ${name}`, {
+    hint: 'Give your file from another copy of the backup with --share-file.',
+  });
+}
+
+function showRequest(
+  { output }: Context,
+  invitation: Invitation,
+  script: Partial<RestoreShareScript>,
+  { manifest }: SignedManifest,
+): void {
+  const { wallet, node, epoch } = manifest.header;
+  const rows = [
+    ['ceremony', invitation.ceremony],
+    ['invited by', invitation.administrator ?? 'an administrator who gave no name'],
+    ['backup', `${node} of ${wallet}, epoch ${epoch}, made on ${manifest.created.slice(0, 10)}`],
+    [
+      'purpose',
+      script.trial === true ? 'a trial: the share is opened and checked' : 'the share is stored on the node again',
+    ],
+    ['recipient', `${node}, with the signing key in your quorate.yaml`],
+    ['words', invitationWords(invitation).join(' ')],
+  ] as const;
+  output.say();
+  output.say(output.paint.strong(script.title ?? ''));
+  output.say();
+  for (const line of rows.flatMap(([label, text]) => hangingLines(`  ${label.padEnd(13)}`, text))) output.say(line);
+  output.say();
+}

@@ -1,0 +1,173 @@
+import { resolve } from 'node:path';
+import { QuorateError } from '../../core/errors.ts';
+import type { Secret } from '../../core/secret.ts';
+import { readBackupFile, readManifest, SHARES_FILE } from '../../wallet/backup/manifest.ts';
+import { openBackup } from '../../wallet/backup/pieces.ts';
+import { inspectRestore, restoreShare, type RestoreState, stageBackup } from '../../wallet/backup/restore.ts';
+import { verifyCommitment } from '../../wallet/shares/commitment.ts';
+import { withoutSalt } from '../../wallet/shares/envelope.ts';
+import { failed, type Finding, notice, passed } from '../findings.ts';
+import type { Kind, PreflightRun, Run, Step, WalletNode } from '../kind.ts';
+import { checksOf } from '../record/events.ts';
+import { participantFaults } from '../script.ts';
+import { collectPieces, type Source } from './restore-share/collect.ts';
+import { type RestoreShareScript, restoreShareScript } from './restore-share/script.ts';
+
+/** Restores one node's share from its backup, on that node. No other node's share is involved. */
+export const restoreShareKind: Kind<RestoreShareScript> = {
+  name: 'restore-share',
+  schema: restoreShareScript,
+  faults: (script) => [
+    ...participantFaults(script),
+    ...(script.namespace === undefined ? [] : ['namespace: the node in quorate.yaml names its namespace']),
+    ...(script.trial && script['go-back'] ? ['trial and go-back exclude each other'] : []),
+  ],
+  preflight,
+  steps: (script) => (script.trial ? [openStep(script)] : [openStep(script), readBackStep(script)]),
+};
+
+const OPENED = 'backup-opened';
+const READ_BACK = 'share-read-back';
+
+type Subject = Source & WalletNode & RestoreState & { readonly shares: Uint8Array };
+
+/** Verifies the backup, and compares it with the node. It is repeated in every step, because a ceremony can be resumed. */
+async function inspect(script: RestoreShareScript, run: PreflightRun): Promise<Subject> {
+  if (run.walletNode === undefined) throw new QuorateError('usage', 'this ceremony only runs on the node itself');
+  const folder = resolve(run.scriptFolder, script.backup);
+  const signed = await readManifest(folder);
+  const home = script.home && resolve(run.scriptFolder, script.home);
+  const opened = await run.walletNode({ wallet: script.wallet, node: script.node, home });
+  const state = await inspectRestore(opened.wallet, opened.node, signed);
+  return {
+    ...opened,
+    ...state,
+    folder,
+    signed,
+    shares: await readBackupFile(folder, SHARES_FILE, signed.manifest.shares),
+  };
+}
+
+async function preflight(script: RestoreShareScript, run: PreflightRun): Promise<Finding[]> {
+  const subject = await inspect(script, run);
+  const { header, threshold, custodians, created } = subject.signed.manifest;
+  const signers = custodians.filter(({ ssh }) => ssh !== undefined).length;
+  const made = `made on ${created.slice(0, 10)} for ${threshold} of ${custodians.length} custodians`;
+  return [
+    passed(
+      'manifest',
+      `${header.node} signed this backup of epoch ${header.epoch}, ${made}; its ${SHARES_FILE} is whole`,
+    ),
+    subject.cluster === script.cluster
+      ? passed('cluster', `the store of ${script.node} is in ${script.cluster}`)
+      : failed('cluster', `the store of ${script.node} is not in ${script.cluster}`, 'Name its cluster in the script.'),
+    ...(run.remote !== undefined && signers < threshold
+      ? [
+          failed(
+            'ssh-keys',
+            `only ${signers} custodians have an SSH key for receipts`,
+            'Have them come to the node, and leave --remote out.',
+          ),
+        ]
+      : []),
+    ...(script.trial
+      ? [notice('trial', 'This is a trial: the share is opened and checked, and nothing is stored.')]
+      : epochFindings(script, subject)),
+  ];
+}
+
+function epochFindings(script: RestoreShareScript, { signed, committed, isInStore, isPresent }: Subject): Finding[] {
+  const { epoch } = signed.manifest.header;
+  if (isPresent) {
+    return [
+      failed(
+        'share-lost',
+        `${script.node} can read this share, so there is nothing to restore`,
+        'To test the backup, use --trial.',
+      ),
+    ];
+  }
+  if (script['go-back']) {
+    return epoch < committed
+      ? [passed('epoch', `the nodes go back from epoch ${committed} to the shares of epoch ${epoch}`)]
+      : [failed('epoch', `epoch ${epoch} is not before the committed epoch`, 'Leave --go-back out.')];
+  }
+  if (epoch < committed) {
+    const fix = `Use the backup of epoch ${committed}. If there is none, all nodes must go back: use --go-back.`;
+    return [failed('epoch', `this backup is of epoch ${epoch}, and the nodes have committed epoch ${committed}`, fix)];
+  }
+  const fix = `Have an operator run quorate shares refresh ${script.wallet}. If every store is lost, accept this check.`;
+  return [
+    isInStore
+      ? passed('commit-record', `epoch ${epoch} is the last committed one in the node's store`)
+      : failed('commit-record', `the store lacks epoch ${epoch}, so a later one may exist`, fix),
+  ];
+}
+
+/** Collecting, opening and storing are one step, because the pieces and the share exist only in memory. */
+function openStep(script: RestoreShareScript): Step {
+  const end = script.trial ? 'checked' : script['go-back'] ? 'staged as the next epoch' : 'stored again';
+  return {
+    id: 'open',
+    title: `custodians give their pieces; the share is decrypted and ${end}`,
+    who: 'custodians',
+    done: async (run) =>
+      checksOf(run.events, OPENED).length > 0 && (script.trial || (await inspect(script, run)).isPresent),
+    async run(run) {
+      const subject = await inspect(script, run);
+      const pieces = new Map<string, Secret>();
+      let salted: Uint8Array | undefined;
+      try {
+        await collectPieces(run, subject, pieces);
+        salted = await openBackup(subject.openpgp, subject.signed.manifest, subject.shares, [...pieces.values()]);
+        await recordOpened(run, subject, salted);
+        if (script.trial) return;
+        const store = script['go-back'] ? stageBackup : restoreShare;
+        await store(subject.wallet, subject.node, subject.signed.manifest, salted);
+      } finally {
+        salted?.fill(0);
+        for (const piece of pieces.values()) piece.wipe();
+      }
+    },
+  };
+}
+
+async function recordOpened(run: Run, { signed }: Subject, salted: Uint8Array): Promise<void> {
+  const { header } = signed.manifest;
+  const commitment = await verifyCommitment(header, withoutSalt(salted));
+  const finding = `the backup holds the share that ${header.node} staged for epoch ${header.epoch}`;
+  const facts = { wallet: header.wallet, epoch: header.epoch, manifest: `sha256:${signed.hash}`, commitment };
+  await run.record({ event: 'check', code: OPENED, ok: true, finding, facts });
+  run.people.say(`  ${finding}`);
+}
+
+function readBackStep(script: RestoreShareScript): Step {
+  return {
+    id: 'read-back',
+    title: 'read the share back from the store, and decrypt it as a boot does',
+    who: 'administrator',
+    done: (run) => checksOf(run.events, READ_BACK).length > 0,
+    async run(run) {
+      const { isPresent, signed } = await inspect(script, run);
+      if (!isPresent) {
+        throw new QuorateError('share-undecryptable', `${script.node} cannot read the share that was just stored`, {
+          hint: 'Find out who writes to its store, and resume the ceremony.',
+        });
+      }
+      const { epoch, from = epoch } = signed.manifest.header;
+      await run.record({
+        event: 'check',
+        code: READ_BACK,
+        ok: true,
+        finding: `${script.node} reads its share of epoch ${epoch}`,
+      });
+      const { wallet, node } = script;
+      run.people.say(
+        script['go-back']
+          ? `  Next, every other node goes back to epoch ${from} too, with quorate shares revert or restore --go-back. ` +
+              `Then run quorate shares refresh ${wallet} on all nodes and as an operator.`
+          : `  Next, start ${node}, sign a test message, and refresh the shares with the MPC program.`,
+      );
+    },
+  };
+}

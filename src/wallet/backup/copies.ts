@@ -1,0 +1,171 @@
+import { randomBytes } from 'node:crypto';
+import { mkdir, readdir, realpath, rename, rm, stat } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { BackupConfig } from '../../config/wallet-backup.ts';
+import { defined } from '../../core/defined.ts';
+import { assertFault, QuorateError } from '../../core/errors.ts';
+import { fileError } from '../../core/files/file-faults.ts';
+import { syncFolder, writeExclusive } from '../../core/files/files.ts';
+import { hashOf } from '../shares/envelope.ts';
+import type { BackupReport, EpochView, Wallet } from '../shares/epochs.ts';
+import { hashCustodians } from '../shares/pinned-wallet.ts';
+import type { Node } from '../shares/ports.ts';
+import { type Backup, type BackupTools, createBackup } from './create.ts';
+import {
+  MANIFEST_FILE,
+  pieceFile,
+  PIECES_FOLDER,
+  readBackupFile,
+  readManifest,
+  SHARES_FILE,
+  SIGNATURE_FILE,
+  verifyManifest,
+} from './manifest.ts';
+import { COMBINE_SCRIPT, renderRecipe } from './recipe.ts';
+
+/** Where a node's backups go, and for whom. */
+export interface BackupPlan extends BackupTools {
+  /** Its `copies` are absolute paths. */
+  readonly config: BackupConfig;
+  /** The node's own folder, whose loss the copies must outlive. */
+  readonly home: string;
+}
+
+export interface Copy {
+  /** The folder of the backup itself. */
+  readonly folder: string;
+  readonly offDisk: boolean;
+  readonly region?: string;
+  readonly written: boolean;
+}
+
+/** A backup in a folder, or the reason why that cannot be used. */
+type Found = { readonly folder: string } & ({ readonly backup: Backup } | { readonly problem: string });
+
+/**
+ * Makes sure that every folder of the plan holds the backup of a committed epoch, and reads each copy back. An existing
+ * backup is copied rather than made again. Nothing is ever overwritten or deleted.
+ * @throws QuorateError `file-missing`, `file-invalid`, `backup-invalid`, and as `createBackup`.
+ */
+export async function ensureCopies(
+  wallet: Wallet,
+  node: Node,
+  epoch: EpochView,
+  plan: BackupPlan,
+): Promise<{ readonly report: BackupReport; readonly copies: readonly Copy[] }> {
+  const targets = [];
+  for (const { folder, region } of plan.config.copies) {
+    const offDisk = await isOffDisk(folder, plan.home);
+    targets.push({ folder, offDisk, region, found: await findBackups(wallet, node.name, epoch, plan.config, folder) });
+  }
+  const [existing] = targets.flatMap(({ found }) => found.filter((one) => 'backup' in one));
+  const backup = existing?.backup ?? (await createBackup(wallet, node, epoch, plan.config, plan));
+  const { hash, manifest } = backup.signed;
+  const copies: Copy[] = [];
+  for (const { folder: parent, offDisk, region, found } of targets) {
+    const there = found.find((one) => 'backup' in one && one.backup.signed.hash === hash)?.folder;
+    const folder = there ?? (await writeCopy(parent, backup));
+    if (there === undefined) await readBackup(wallet, folder);
+    copies.push({ folder, offDisk, ...defined({ region }), written: there === undefined });
+  }
+  const report: BackupReport = {
+    wallet: wallet.name,
+    epoch: epoch.epoch,
+    commit: hashOf(epoch.commit ?? ''),
+    manifest: hash,
+    custodians: manifest.madeFor,
+    copies: copies.map(({ offDisk, region }) => ({ offDisk, ...defined({ region }) })),
+  };
+  return { report, copies };
+}
+
+/** Reads the node's backups of an epoch in a folder, whole. Those for other custodians are left out. */
+export async function findBackups(
+  wallet: Wallet,
+  node: string,
+  epoch: EpochView,
+  config: BackupConfig,
+  parent: string,
+): Promise<Found[]> {
+  const names = await readdir(parent).catch((error: unknown) => {
+    throw fileError(parent, error);
+  });
+  const found: Found[] = [];
+  for (const name of names.filter((one) => one.startsWith(prefixOf(wallet.name, node, epoch.epoch))).sort()) {
+    const folder = join(parent, name);
+    try {
+      const { backup, commit } = await readBackup(wallet, folder);
+      const { header, madeFor } = backup.signed.manifest;
+      if (commit === epoch.commit && header.node === node && madeFor === hashCustodians(config))
+        found.push({ folder, backup });
+    } catch (error) {
+      assertFault(error);
+      found.push({ folder, problem: error.message });
+    }
+  }
+  return found;
+}
+
+async function readBackup(
+  wallet: Wallet,
+  folder: string,
+): Promise<{ readonly backup: Backup; readonly commit: string | undefined }> {
+  const signed = await readManifest(folder);
+  const { commit } = verifyManifest(wallet, signed);
+  const { shares, custodians } = signed.manifest;
+  const files = new Map([[SHARES_FILE, await readBackupFile(folder, SHARES_FILE, shares)]]);
+  for (const { name, encrypted } of custodians) {
+    files.set(pieceFile(name), await readBackupFile(folder, pieceFile(name), encrypted));
+  }
+  return { backup: { signed, files }, commit };
+}
+
+const prefixOf = (wallet: string, node: string, epoch: number): string => `${wallet}-${node}-epoch-${epoch}-`;
+
+/** The folder gets its name last, so that a killed write leaves nothing that looks like a backup. */
+async function writeCopy(parent: string, { signed, files }: Backup): Promise<string> {
+  const { wallet, node, epoch } = signed.manifest.header;
+  const name = `${prefixOf(wallet, node, epoch)}${signed.hash.slice(0, 8)}`;
+  const suffix = randomBytes(3).toString('hex');
+  const draft = join(parent, `.${name}.${suffix}`);
+  const all = new Map<string, string | Uint8Array>([
+    ...files,
+    ['combine.py', COMBINE_SCRIPT],
+    ['README.txt', renderRecipe(signed.manifest)],
+    [SIGNATURE_FILE, `${signed.signature}\n`],
+    [MANIFEST_FILE, signed.text],
+  ]);
+  try {
+    await mkdir(join(draft, PIECES_FOLDER), { recursive: true, mode: 0o700 });
+    for (const [file, data] of all) await writeExclusive(join(draft, file), data);
+    // A damaged copy keeps its name, and stays for inspection.
+    const folder = join(parent, (await readdir(parent)).includes(name) ? `${name}-${suffix}` : name);
+    await rename(draft, folder);
+    await syncFolder(parent);
+    return folder;
+  } catch (error) {
+    await rm(draft, { recursive: true, force: true }).catch(() => undefined);
+    throw fileError(parent, error);
+  }
+}
+
+/**
+ * Whether a folder is on another file system than the node's keys. A missing folder is not created: it is usually a
+ * mount that has failed.
+ * @throws QuorateError `file-missing`; `policy` for a folder inside the node's own.
+ */
+export async function isOffDisk(folder: string, home: string): Promise<boolean> {
+  const real = await realpath(folder).catch((error: unknown) => {
+    if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw fileError(folder, error);
+    throw new QuorateError('file-missing', `the backup folder ${folder} does not exist`, {
+      hint: 'Mount or create it, and run the command again.',
+    });
+  });
+  const own = await realpath(home);
+  if (`${real}/`.startsWith(`${own}/`)) {
+    throw new QuorateError('policy', `the backup folder ${folder} is inside the node's own folder`, {
+      hint: 'A backup must outlive the node. Name a folder on other storage.',
+    });
+  }
+  return (await stat(real)).dev !== (await stat(own)).dev;
+}

@@ -1,0 +1,128 @@
+import { randomFillSync } from 'node:crypto';
+import type { BackupConfig, BackupCustodian } from '../../config/wallet-backup.ts';
+import { defined } from '../../core/defined.ts';
+import { isQuorateError, QuorateError } from '../../core/errors.ts';
+import type { OpenPgp, PublicKeyFacts } from '../../core/openpgp/openpgp.ts';
+import { sha256 } from '../shares/envelope.ts';
+import { epochOf, type EpochView, type Wallet } from '../shares/epochs.ts';
+import { withOwnShare } from '../shares/own-share.ts';
+import { hashCustodians } from '../shares/pinned-wallet.ts';
+import type { Node } from '../shares/ports.ts';
+import { signStatement } from '../shares/statement.ts';
+import {
+  BACKUP_FORMAT,
+  type Manifest,
+  type ManifestCustodian,
+  parseManifest,
+  pieceFile,
+  renderManifest,
+  SHARES_FILE,
+  type SignedManifest,
+  verifyManifest,
+} from './manifest.ts';
+import { openBackup, PASSPHRASE_BYTES, splitPassphrase, toHex } from './pieces.ts';
+
+/** A backup in memory. Every file is encrypted. */
+export interface Backup {
+  readonly signed: SignedManifest;
+  /** `shares.pgp` and the pieces, by their path in the backup's folder. */
+  readonly files: ReadonlyMap<string, Uint8Array>;
+}
+
+export interface BackupTools {
+  readonly openpgp: Pick<
+    OpenPgp,
+    'checkPublicKey' | 'encryptToKey' | 'encryptWithPassphrase' | 'decryptWithPassphrase'
+  >;
+  /** Reads a custodian's public key, by the path in quorate.yaml. */
+  readonly readKey: (file: string) => Promise<Uint8Array>;
+}
+
+/**
+ * Encrypts the node's share of a committed epoch under a new passphrase, which only its custodians' pieces hold afterwards.
+ * The result has been opened once with these pieces.
+ * @throws QuorateError `key-unusable`, and as `withOwnShare`.
+ */
+export async function createBackup(
+  wallet: Wallet,
+  node: Node,
+  epoch: EpochView,
+  config: BackupConfig,
+  tools: BackupTools,
+): Promise<Backup> {
+  const { openpgp } = tools;
+  const keys = await loadCustodianKeys(config, tools);
+  const statements = (await node.store.statements()).filter(
+    (one) => (one.kind === 'staged' || one.kind === 'commit') && epochOf(wallet, one) === epoch.epoch,
+  );
+  const random = randomFillSync(new Uint8Array(PASSPHRASE_BYTES));
+  const passphrase = toHex(random);
+  const pieces = await splitPassphrase(random, keys.length, config.threshold).finally(() => random.fill(0));
+  try {
+    const { header, shares } = await withOwnShare(wallet, node, epoch, async (own) => ({
+      header: own.header,
+      shares: await openpgp.encryptWithPassphrase(own.salted, passphrase),
+    }));
+    const files = new Map([[SHARES_FILE, shares]]);
+    const custodians: ManifestCustodian[] = [];
+    for (const [at, piece] of pieces.entries()) {
+      const { custodian, key } = keys[at] as (typeof keys)[number];
+      const encrypted = new TextEncoder().encode(await piece.expose((bytes) => openpgp.encryptToKey(bytes, key)));
+      files.set(pieceFile(custodian.name), encrypted);
+      const ssh = defined({ ssh: custodian.ssh?.fingerprint });
+      custodians.push({
+        name: custodian.name,
+        pgp: key.fingerprint,
+        ...ssh,
+        encrypted: sha256(encrypted),
+        piece: piece.expose(sha256),
+      });
+    }
+    const manifest: Manifest = {
+      format: BACKUP_FORMAT,
+      created: new Date().toISOString(),
+      header,
+      shares: sha256(shares),
+      threshold: config.threshold,
+      custodians,
+      madeFor: hashCustodians(config),
+      statements,
+    };
+    (await openBackup(openpgp, manifest, shares, pieces.slice(-config.threshold))).fill(0);
+    const { text, signature } = await signStatement(
+      BACKUP_FORMAT,
+      renderManifest(manifest),
+      node.name,
+      node.keys.signer,
+    );
+    const signed = parseManifest(text, signature);
+    verifyManifest(wallet, signed);
+    return { signed, files };
+  } finally {
+    passphrase.wipe();
+    for (const piece of pieces) piece.wipe();
+  }
+}
+
+/** @throws QuorateError `key-unusable` for a key that cannot be used, or is not the pinned one; `file-missing`. */
+export async function loadCustodianKeys(
+  { custodians }: BackupConfig,
+  { openpgp, readKey }: BackupTools,
+): Promise<readonly { readonly custodian: BackupCustodian; readonly key: PublicKeyFacts }[]> {
+  const options = { now: new Date(), minimumValidityDays: 0 };
+  return Promise.all(
+    custodians.map(async (custodian) => {
+      const { name, pgp } = custodian;
+      const key = await openpgp.checkPublicKey(await readKey(pgp.file), options).catch((error: unknown) => {
+        if (!isQuorateError(error, 'key-unusable')) throw error;
+        throw new QuorateError('key-unusable', `${pgp.file}, the key of ${name}: ${error.message}`, {
+          hint: error.hint,
+        });
+      });
+      if (key.fingerprint === pgp.fingerprint) return { custodian, key };
+      throw new QuorateError('key-unusable', `${pgp.file} does not hold the key that quorate.yaml pins for ${name}`, {
+        hint: `Its fingerprint is ${key.fingerprint}. Ask ${name} which one is right.`,
+      });
+    }),
+  );
+}

@@ -1,0 +1,26 @@
+import { type BackupConfig, identitiesOf } from '../../config/wallet-backup.ts';
+import { QuorateError } from '../../core/errors.ts';
+
+/** @throws QuorateError `policy` when a person or a key serves the backups of two nodes. */
+export function assertSeparateCustodians(
+  wallet: string,
+  nodes: Readonly<Record<string, { readonly backup?: BackupConfig | undefined }>>,
+): void {
+  const served = new Map<string, string>();
+  for (const [node, { backup }] of Object.entries(nodes)) {
+    for (const custodian of backup?.custodians ?? []) {
+      for (const identity of identitiesOf(custodian)) {
+        const other = served.get(identity) ?? node;
+        served.set(identity, node);
+        if (other === node) continue;
+        throw new QuorateError(
+          'policy',
+          `${custodian.name}, or their key, serves the backups of both ${other} and ${node} of ${wallet}`,
+          {
+            hint: 'Give each node its own custodians: people who open two backups have two shares.',
+          },
+        );
+      }
+    }
+  }
+}

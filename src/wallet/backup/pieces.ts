@@ -1,0 +1,129 @@
+import { combine, split } from 'shamir-secret-sharing';
+import { pieceName } from '../../config/wallet-backup.ts';
+import { QuorateError } from '../../core/errors.ts';
+import type { OpenPgp } from '../../core/openpgp/openpgp.ts';
+import { Secret } from '../../core/secret.ts';
+import { utf8OrBytes, wordIn } from '../../core/text.ts';
+import { assertSaltedShare, sha256 } from '../shares/envelope.ts';
+import { invalidBackup, type Manifest, type ManifestCustodian, SHARES_FILE } from './manifest.ts';
+
+/*
+ * A backup's passphrase is 32 random bytes in hexadecimal. A piece is one Shamir share of these bytes, as a line of 66
+ * hexadecimal digits: 32 values, and then the x-coordinate.
+ */
+
+export const PASSPHRASE_BYTES = 32;
+const LINE_FEED = 0x0a;
+const DIGITS = new TextEncoder().encode('0123456789abcdef');
+
+/** The caller wipes the pieces. */
+export async function splitPassphrase(bytes: Uint8Array, count: number, threshold: number): Promise<Secret[]> {
+  return (await split(bytes, count, threshold)).map((share) => {
+    try {
+      return toHex(share, true);
+    } finally {
+      share.fill(0);
+    }
+  });
+}
+
+/** Hexadecimal without a string in between, which could not be wiped. */
+export function toHex(bytes: Uint8Array, asLine = false): Secret {
+  const text = new Uint8Array(2 * bytes.length + (asLine ? 1 : 0)).fill(LINE_FEED);
+  for (const [at, byte] of bytes.entries()) text.set([DIGITS[byte >> 4] ?? 0, DIGITS[byte & 15] ?? 0], 2 * at);
+  try {
+    return new Secret(text);
+  } finally {
+    text.fill(0);
+  }
+}
+
+/** The bytes of a piece as a person may have typed or saved it; undefined for any other text. */
+function decodePiece(piece: Secret): Uint8Array | undefined {
+  const text = piece.expose(utf8OrBytes);
+  try {
+    const digits = wordIn(text);
+    if (digits.length !== 2 * (PASSPHRASE_BYTES + 1)) return undefined;
+    const valueAt = (at: number): number => {
+      const code = digits[at] ?? 0;
+      return DIGITS.indexOf(code >= 0x41 && code <= 0x46 ? code + 0x20 : code);
+    };
+    if (digits.some((_, at) => valueAt(at) < 0)) return undefined;
+    return new Uint8Array(digits.length / 2).map((_, at) => 16 * valueAt(2 * at) + valueAt(2 * at + 1));
+  } finally {
+    text.fill(0);
+  }
+}
+
+/** @throws QuorateError `share-owner` for a name that the manifest does not have. */
+export function findCustodian({ custodians }: Manifest, name: string): ManifestCustodian {
+  const found = custodians.find((one) => pieceName(one.name) === pieceName(name.normalize('NFC')));
+  if (found !== undefined) return found;
+  throw new QuorateError('share-owner', 'this backup has no custodian of that name', {
+    hint: `Its custodians are ${custodians.map((one) => one.name).join(', ')}.`,
+  });
+}
+
+/**
+ * Finds a piece in the manifest.
+ * @returns its custodian, and its x-coordinate in hexadecimal.
+ * @throws QuorateError `share-invalid`, `share-unknown`; `share-owner` when it is not the piece of `expected`.
+ */
+export function identifyPiece(
+  manifest: Manifest,
+  piece: Secret,
+  expected?: string,
+): { readonly custodian: ManifestCustodian; readonly x: string } {
+  const whose = expected === undefined ? 'this' : `the input of ${expected}`;
+  const bytes = decodePiece(piece);
+  if (bytes === undefined) {
+    throw new QuorateError('share-invalid', `${whose} is not a piece of a backup`, {
+      hint: "A piece has 66 hexadecimal digits. Give the custodian's file from the backup's pieces folder.",
+    });
+  }
+  const line = toHex(bytes, true);
+  const x = (bytes.at(-1) ?? 0).toString(16).padStart(2, '0');
+  const hash = line.expose(sha256);
+  line.wipe();
+  bytes.fill(0);
+  const custodian = manifest.custodians.find((one) => one.piece === hash);
+  if (custodian === undefined) {
+    const { node, epoch } = manifest.header;
+    throw new QuorateError('share-unknown', `${whose} is not a piece of this backup of ${node}, epoch ${epoch}`, {
+      hint: "Each backup has its own pieces. Give the file from this backup's pieces folder.",
+    });
+  }
+  if (expected === undefined || custodian.name === expected) return { custodian, x };
+  throw new QuorateError('share-owner', `${whose} is the piece of ${custodian.name}`);
+}
+
+/**
+ * Opens `shares.pgp` with a threshold of different pieces.
+ * @returns the salt and the share, which match the manifest's header. The caller wipes them.
+ * @throws QuorateError `backup-invalid`, `share-invalid`.
+ */
+export async function openBackup(
+  openpgp: Pick<OpenPgp, 'decryptWithPassphrase'>,
+  manifest: Manifest,
+  shares: Uint8Array,
+  pieces: readonly Secret[],
+): Promise<Uint8Array> {
+  const decoded = pieces.flatMap((piece) => decodePiece(piece) ?? []);
+  const bytes = await combine(decoded).finally(() => {
+    for (const one of decoded) one.fill(0);
+  });
+  const passphrase = toHex(bytes);
+  bytes.fill(0);
+  const salted = await openpgp.decryptWithPassphrase(shares, passphrase).finally(() => {
+    passphrase.wipe();
+  });
+  if (salted === undefined)
+    throw invalidBackup(`the pieces do not open ${SHARES_FILE}`, 'Use the backup of another epoch.');
+  try {
+    assertSaltedShare(salted, manifest.header);
+    return salted;
+  } catch (error) {
+    salted.fill(0);
+    throw error;
+  }
+}

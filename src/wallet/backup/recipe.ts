@@ -1,0 +1,49 @@
+import { type Manifest, MANIFEST_FILE, PIECES_FOLDER, SHARES_FILE } from './manifest.ts';
+
+/** The files with which a backup is opened without quorate. */
+
+export const COMBINE_SCRIPT = `# Reads pieces, one on each line, and prints the passphrase of ${SHARES_FILE}.
+# Shamir's scheme over GF(2^8) with the polynomial of AES; the last byte is x.
+import sys
+def mul(a, b):
+    return 0 if b == 0 else (a if b & 1 else 0) ^ mul((a << 1) ^ (0x11B if a & 0x80 else 0), b >> 1)
+def div(a, b):
+    return next(q for q in range(256) if mul(q, b) == a)
+pieces = {bytes.fromhex(line) for line in sys.stdin.read().split()}
+secret = bytes(32)
+for p in pieces:
+    weight = 1
+    for q in pieces - {p}:
+        weight = mul(weight, div(q[-1], q[-1] ^ p[-1]))
+    secret = bytes(s ^ mul(y, weight) for s, y in zip(secret, p))
+print(secret.hex())
+`;
+
+export function renderRecipe({ header, threshold, custodians }: Manifest): string {
+  return `Backup of the key share of ${header.node}, wallet ${header.wallet}, epoch ${header.epoch}
+
+${threshold} of these custodians open it together:
+${custodians.map(({ name }) => `  ${name}`).join('\n')}
+
+With quorate, on the node:
+
+  quorate shares restore ${header.wallet} --node ${header.node} --backup THIS-FOLDER
+
+Without quorate, on an offline machine with GnuPG and Python 3. Work in a copy
+of this folder in memory (/dev/shm). Each custodian decrypts their own piece:
+
+  gpg --decrypt ${PIECES_FOLDER}/NAME.pgp >> pieces.txt
+
+Then, with the pieces of ${threshold} custodians:
+
+  python3 combine.py < pieces.txt | gpg --batch --pinentry-mode loopback \\
+    --passphrase-fd 0 --output salted --decrypt ${SHARES_FILE}
+  echo '${header.hash}  salted' |
+    sha256sum --check
+  tail -c +33 salted > share
+
+The file "share" holds the bytes that the node stored. Its scheme, index and
+commitment are under "header" in ${MANIFEST_FILE}. It only works with the other
+nodes' shares of epoch ${header.epoch}.
+`;
+}

@@ -1,0 +1,59 @@
+import { resolve } from 'node:path';
+import * as v from 'valibot';
+import { defineCommand } from '../../../cli/command.ts';
+import { regionName } from '../../../config/wallet-backup.ts';
+import { QuorateError } from '../../../core/errors.ts';
+import { counted } from '../../../core/layout.ts';
+import { ensureCopies } from '../../backup/copies.ts';
+import { committedEpoch } from '../../shares/node-state.ts';
+import { publishBackup } from '../../shares/retire.ts';
+import { backupPlan, onNodeOptions, openNode, walletArgument, warnOfSameDisk } from './open-node.ts';
+import { knownWallet, nodeOf } from './wallet.ts';
+
+/** `quorate shares backup WALLET`: writes the backup of this node's share where it is missing, and reads every copy back. */
+export const command = defineCommand({
+  arguments: [walletArgument],
+  options: {
+    ...onNodeOptions,
+    to: { value: 'DIR', repeat: true, description: 'an existing folder for a copy, besides those in quorate.yaml' },
+    region: { value: 'NAME', description: 'the region in which the folders of --to are kept' },
+  },
+  examples: [
+    {
+      command: 'quorate shares backup treasury --node north',
+      text: 'on the node, into the folders that quorate.yaml names',
+    },
+    {
+      command: 'quorate shares backup treasury --node north --to /mnt/usb --region vault-room',
+      text: 'one more copy; a copy that is there already is only read back',
+    },
+  ],
+  async run(context, values, [name = '']) {
+    const { to = [], region } = values;
+    if (region !== undefined && (to.length === 0 || !v.is(regionName, region))) {
+      throw new QuorateError('usage', '--region goes with --to, and takes letters, digits, dots and dashes');
+    }
+    const known = await knownWallet(context, name, values);
+    const more = to.map((folder) => ({ folder: resolve(context.cwd, folder), region }));
+    const plan = await backupPlan(context, known, nodeOf(context, values.node), values, more);
+    if (plan.config.copies.length === 0) {
+      throw new QuorateError('usage', 'the backup has no folder', {
+        hint: 'Give --to DIR, or list folders under "copies:" in the backup of this node.',
+      });
+    }
+    const node = await openNode(context, known, values);
+    const { report, copies } = await node.state.exclusively(async () => {
+      const made = await ensureCopies(known.wallet, node, (await committedEpoch(known.wallet, node)).current, plan);
+      await publishBackup(node, made.report);
+      return made;
+    });
+    const { threshold, custodians } = plan.config;
+    const { epoch, manifest } = report;
+    context.output.result({ wallet: name, node: node.name, epoch, manifest, threshold, copies }, () => [
+      `read back ${counted(copies.length, 'copy', 'copies')} of the backup of epoch ${epoch}; ${threshold} of ${custodians.length} custodians open it`,
+      ...copies.map(({ folder, written }) => `  ${written ? 'written' : 'present'}  ${folder}`),
+    ]);
+    warnOfSameDisk(context, copies);
+    return undefined;
+  },
+});

@@ -1,0 +1,117 @@
+import * as v from 'valibot';
+import { defineCommand, type OptionValues } from '../../../cli/command.ts';
+import type { Context } from '../../../cli/context.ts';
+import { EXIT, QuorateError } from '../../../core/errors.ts';
+import { wrapLines } from '../../../core/layout.ts';
+import { looksSecret } from '../../../core/secret-shapes.ts';
+import { challengeOf } from '../../shares/confirmation.ts';
+import { decisionSchema, type Wallet } from '../../shares/epochs.ts';
+import { committedEpoch } from '../../shares/node-state.ts';
+import type { Node } from '../../shares/ports.ts';
+import { confirm, type OfferedEvidence } from '../../shares/retire.ts';
+import { normaliseHex } from '../../shares/share-input.ts';
+import { deadlineOf, followWallet, progressExit, progressLines, waitOption } from './node-steps.ts';
+import { nodeWallet, onNodeOptions, openNode, walletArgument } from './open-node.ts';
+import { parseEpoch } from './staged.ts';
+
+const options = {
+  ...onNodeOptions,
+  'signature': {
+    value: 'HEX',
+    description:
+      "the wallet's signature of the epoch's challenge (Ed25519, ECDSA or BIP 340), made with this node's share",
+  },
+  'without-evidence': { description: 'retire the earlier epochs on your word alone; needs --epoch, --as and --reason' },
+  'epoch': { value: 'N', description: 'the epoch that is confirmed; it must be the committed one' },
+  'as': { value: 'NAME', description: 'who decides, for the record in every store' },
+  'reason': { value: 'TEXT', description: 'why, for the record in every store' },
+  ...waitOption,
+} as const;
+
+/** `quorate shares confirm WALLET`: brings the evidence without which a node never destroys an earlier epoch. */
+export const command = defineCommand({
+  arguments: [walletArgument],
+  options,
+  examples: [
+    {
+      command: 'quorate shares confirm treasury --node north',
+      text: 'shows the challenge that the new shares have to sign',
+    },
+    {
+      command: 'quorate shares confirm treasury --node north --signature "$SIGNATURE" --wait 600',
+      text: 'checks the signature; the old shares go when all nodes have confirmed',
+    },
+    {
+      command:
+        'quorate shares confirm treasury --node north --epoch 2 --without-evidence --as Ann --reason "signed a BLS test"',
+      text: 'on every node, for a scheme whose signatures quorate cannot check',
+    },
+  ],
+  async run(context, values, [name = '']) {
+    const offered = readOffered(values);
+    const epoch = parseEpoch(values.epoch);
+    const until = deadlineOf(values.wait);
+    const known = await nodeWallet(context, name, values);
+    const node = await openNode(context, known, values);
+    if (offered === undefined) return showChallenge(context, known.wallet, node);
+    const confirmed = await confirm(known.wallet, node, offered, epoch);
+    const { evidence } = confirmed;
+    const how =
+      evidence.type === 'signature' ? `the ${evidence.algorithm} signature is valid` : 'by decision, without evidence';
+    const progress = await followWallet(context, known, node, until, {
+      done: [`confirmed epoch ${confirmed.epoch}: ${how}`],
+    });
+    const result = {
+      wallet: name,
+      node: node.name,
+      ...confirmed,
+      did: progress.did,
+      waitsFor: progress.waitsFor ?? null,
+    };
+    context.output.result(result, () => progressLines(progress));
+    return values.wait === undefined ? EXIT.done : progressExit(progress);
+  },
+});
+
+function readOffered(values: OptionValues<typeof options>): OfferedEvidence | undefined {
+  const { signature, as: by, reason } = values;
+  if (values['without-evidence'] !== true) {
+    if ((by ?? reason) !== undefined) throw new QuorateError('usage', '--as and --reason go with --without-evidence');
+    if (signature === undefined) return undefined;
+    const hex = normaliseHex(signature);
+    if (hex !== undefined) return { signature: hex };
+    throw new QuorateError('usage', '--signature takes a signature in hexadecimal', {
+      hint: 'If it is empty, the program that should have signed has failed.',
+    });
+  }
+  if (signature !== undefined) throw new QuorateError('usage', '--signature and --without-evidence exclude each other');
+  const decision = { type: 'decision', by: by?.trim(), reason: reason?.trim(), time: new Date().toISOString() };
+  if (
+    values.epoch === undefined ||
+    !v.is(decisionSchema, decision) ||
+    [decision.by, decision.reason].some(looksSecret)
+  ) {
+    throw new QuorateError(
+      'usage',
+      '--without-evidence needs --epoch, --as and --reason: one line each, without a secret',
+      {
+        hint: 'If the new shares cannot sign, this decision loses the wallet. Prefer a test signature.',
+      },
+    );
+  }
+  return decision;
+}
+
+async function showChallenge(context: Context, wallet: Wallet, node: Node): Promise<undefined> {
+  const { current } = await committedEpoch(wallet, node);
+  const challenge = challengeOf(current);
+  const confirmed = current.confirmed.has(node.name);
+  context.output.result({ wallet: wallet.name, node: node.name, epoch: current.epoch, challenge, confirmed }, () => [
+    challenge,
+  ]);
+  const advice =
+    `This is the challenge of epoch ${current.epoch}, which ${node.name} has ${confirmed ? 'confirmed' : 'not confirmed'}. ` +
+    'Restart every node with quorate node boot, have the new shares sign these 32 bytes, and give the result to --signature.';
+  for (const line of wrapLines(advice)) context.output.say(line);
+  return undefined;
+}

@@ -1,0 +1,164 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { isDeepStrictEqual } from 'node:util';
+import type { Context } from '../../../cli/context.ts';
+import { wholeNumber } from '../../../cli/whole-number.ts';
+import { EXIT, type Exit, QuorateError } from '../../../core/errors.ts';
+import { type Published, viewOf, type Wallet } from '../../shares/epochs.ts';
+import { followed, stateOf } from '../../shares/node-state.ts';
+import { type Advance, advance, type Pending } from '../../shares/node.ts';
+import { findLoss } from '../../shares/own-share.ts';
+import type { Node } from '../../shares/ports.ts';
+import { adviceFor } from '../../shares/status.ts';
+import { warnOfSingleLoss } from './status-report.ts';
+import type { KnownWallet } from './wallet.ts';
+import { keepingNodes } from '../../shares/confirmation.ts';
+
+export const FIRST_PAUSE_MS = 250;
+const MAX_PAUSE_MS = 2000;
+const NEW_SNAPSHOT =
+  'older snapshots of this cluster only contain shares that can no longer be decrypted: take a new snapshot, and destroy the old ones';
+
+export const waitOption = {
+  wait: { value: 'SECONDS', description: "then take this node's steps until the epoch is settled, at most this long" },
+} as const;
+
+export function deadlineOf(wait: string | undefined): number {
+  return Date.now() + 1000 * (wait === undefined ? 0 : wholeNumber(wait, '--wait', 0));
+}
+
+/** The steps that a node took, in words, and the statements that it still waits for. */
+export interface Progress {
+  readonly did: readonly string[];
+  readonly waitsFor: Pending | undefined;
+}
+
+/**
+ * Takes the node's steps, and waits for the other nodes until the deadline. Warns of everything that is left for a person.
+ * @param staged the epoch that this command has staged.
+ * @throws QuorateError `epoch-conflict` when that epoch was abandoned; `share-undecryptable`; as `advance`.
+ */
+export async function followWallet(
+  context: Context,
+  known: KnownWallet,
+  opened: Node,
+  until: number,
+  { staged, done = [] }: { readonly staged?: number; readonly done?: readonly string[] } = {},
+): Promise<Progress> {
+  const { wallet } = known;
+  const { node, changed } = watched(opened);
+  const did = [...done];
+  let waitsFor: Pending | undefined;
+  for (;;) {
+    const taken = await takeSteps(wallet, node);
+    did.push(...taken.steps);
+    const isNews = taken.waitsFor !== waitsFor;
+    waitsFor = taken.waitsFor;
+    if (waitsFor === undefined || Date.now() >= until) break;
+    if (isNews) context.output.say(describeWait(waitsFor));
+    for (let pause = FIRST_PAUSE_MS; Date.now() < until; pause = longer(pause)) {
+      await pauseFor(pause, context.signal);
+      if (await changed()) break;
+    }
+  }
+  await conclude(context, known, node, { did, waitsFor }, staged);
+  return { did, waitsFor };
+}
+
+async function conclude(
+  context: Context,
+  known: KnownWallet,
+  node: Node,
+  { did, waitsFor }: Progress,
+  staged: number | undefined,
+): Promise<void> {
+  const { wallet } = known;
+  const view = followed(wallet, await stateOf(node), viewOf(wallet, await node.store.statements()));
+  const isOpen = waitsFor === 'staging' || waitsFor === 'signatures';
+  if (staged !== undefined && view.committed < staged && (view.epochs.get(staged)?.abandoned.size ?? 0) > 0) {
+    throw new QuorateError(
+      'epoch-conflict',
+      `${wallet.name}: epoch ${staged} was abandoned, and its shares are not used`,
+      {
+        hint: 'Run the protocol again on all nodes, while an operator runs quorate shares refresh --next --wait.',
+      },
+    );
+  }
+  const current = view.epochs.get(view.committed);
+  const loss = current && !isOpen ? await findLoss(wallet, node, current) : undefined;
+  // With a spare node, reporting the loss is a regular step towards the next epoch.
+  if (loss !== undefined && (did.length === 0 || wallet.nodes.size <= wallet.threshold)) throw loss;
+  if (did.some((step) => step.startsWith('retired'))) context.output.warn(NEW_SNAPSHOT);
+  // Once this node has retired the earlier epoch, the other nodes' retirements are only on their way.
+  const keeps = current !== undefined && keepingNodes(wallet, view, current).includes(node.name);
+  const shown = {
+    'epoch-kept': keeps && waitsFor === undefined,
+    'backup-missing': waitsFor === 'backups',
+    'share-lost': !isOpen,
+    'no-evidence': false,
+  };
+  for (const { code, text } of adviceFor(wallet, view)) if (shown[code]) context.output.warn(text);
+  warnOfSingleLoss(context, known);
+}
+
+export function progressLines({ did, waitsFor }: Progress): string[] {
+  return [...did, ...(waitsFor === undefined ? [] : [describeWait(waitsFor)])];
+}
+
+export function progressExit({ waitsFor }: Progress): Exit {
+  return waitsFor === undefined ? EXIT.done : EXIT.sealed;
+}
+
+function describeWait(waitsFor: Pending): string {
+  return waitsFor === 'backups' ? 'waiting for the backups of all nodes' : `waiting for the ${waitsFor} of other nodes`;
+}
+
+/**
+ * The node, and whether its store has other statements than at its last step. Only then is there another step to take, and
+ * a step reads the encrypted shares too.
+ */
+export function watched({ store, ...node }: Node): { readonly node: Node; readonly changed: () => Promise<boolean> } {
+  let seen: readonly Published[] = [];
+  const statements = async (): Promise<readonly Published[]> => (seen = await store.statements());
+  return {
+    node: { ...node, store: { ...store, statements } },
+    changed: async () => !isDeepStrictEqual(seen, await store.statements()),
+  };
+}
+
+/**
+ * Takes every step that a node can take now.
+ * @throws QuorateError `outcome-unknown` when a step repeats, which could go on for ever; as `advance`.
+ */
+export async function takeSteps(
+  wallet: Wallet,
+  node: Node,
+): Promise<{ readonly steps: readonly string[]; readonly waitsFor: Pending | undefined }> {
+  const steps: string[] = [];
+  for (;;) {
+    const step = await advance(wallet, node);
+    if (step.did === 'nothing') return { steps, waitsFor: step.waitsFor };
+    const words = describeStep(step);
+    if (steps.includes(words)) {
+      throw new QuorateError('outcome-unknown', `${node.name} ${words}, but its store did not keep that`, {
+        hint: 'Somebody else is writing there. Check the policies, and try again: nothing is lost.',
+      });
+    }
+    steps.push(words);
+  }
+}
+
+function describeStep({ did, epoch }: Exclude<Advance, { did: 'nothing' }>): string {
+  if (did === 'lost') return `reported that it cannot read its share of epoch ${epoch}`;
+  return did === 'found' ? `reported that it can read its share of epoch ${epoch} again` : `${did} epoch ${epoch}`;
+}
+
+/** The next statement after a change comes soon, but an offline node can take hours. */
+export function longer(pause: number): number {
+  return Math.min(2 * pause, MAX_PAUSE_MS);
+}
+
+export async function pauseFor(milliseconds: number, signal: AbortSignal): Promise<void> {
+  await sleep(milliseconds, undefined, { signal }).catch(() => {
+    throw new QuorateError('cancelled', 'cancelled; nothing is lost, and you can continue at any time');
+  });
+}

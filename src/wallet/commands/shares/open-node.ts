@@ -1,0 +1,96 @@
+import { resolve } from 'node:path';
+import type { Context } from '../../../cli/context.ts';
+import type { BackupConfig } from '../../../config/wallet-backup.ts';
+import { defined } from '../../../core/defined.ts';
+import { QuorateError } from '../../../core/errors.ts';
+import { readBounded } from '../../../core/files/files.ts';
+import type { BackupPlan, Copy } from '../../backup/copies.ts';
+import { assertSeparateCustodians } from '../../backup/custodians.ts';
+import type { Node } from '../../shares/ports.ts';
+import { givenWallet } from './given-wallet.ts';
+import { createVerifier } from './verifier.ts';
+import {
+  homeOf,
+  knownWallet,
+  type KnownWallet,
+  nodeOptions,
+  type NodeValues,
+  openKeys,
+  openStore,
+  walletOptions,
+} from './wallet.ts';
+
+export const walletArgument = { name: 'WALLET', description: 'a wallet of quorate.yaml' } as const;
+export const onNodeOptions = { ...nodeOptions, ...walletOptions } as const;
+
+/** The wallet as a node knows it: from its environment, or else from quorate.yaml. */
+export async function nodeWallet(
+  context: Context,
+  name: string,
+  values: NodeValues & { readonly 'accept-shared-root'?: boolean },
+): Promise<KnownWallet> {
+  return givenWallet(context, name, values) ?? knownWallet(context, name, values);
+}
+
+/**
+ * This machine as a node of the wallet, with its verifier and its backup folders. It is closed when the command ends.
+ * @throws QuorateError as `openKeys` and `openStore`.
+ */
+export async function openNode(
+  context: Context,
+  known: KnownWallet,
+  values: NodeValues,
+  options: { readonly reading?: boolean } = {},
+): Promise<Node> {
+  const keys = await openKeys(context, known, values, options);
+  context.atEnd(keys.close);
+  const node = await openStore(context, known, keys);
+  const backUp: Node['backUp'] = async (epoch) => {
+    const { ensureCopies } = await import('../../backup/copies.ts');
+    const plan = await backupPlan(context, known, node.name, values);
+    const { report, copies } = await ensureCopies(known.wallet, node, epoch, plan);
+    for (const copy of copies.filter(({ written }) => written)) context.output.say(`backup  ${copy.folder}`);
+    if (copies.some(({ written }) => written)) warnOfSameDisk(context, copies);
+    return report;
+  };
+  const hasFolders = (known.config?.nodes[node.name]?.backup?.copies.length ?? 0) > 0;
+  return {
+    ...node,
+    ...defined({ verify: createVerifier(context, known.wallet), backUp: hasFolders ? backUp : undefined }),
+  };
+}
+
+/**
+ * The backup that quorate.yaml describes for a node, with absolute paths.
+ * @throws QuorateError `usage` where it describes none; `policy` when two nodes share a custodian.
+ */
+export async function backupPlan(
+  context: Context,
+  known: KnownWallet,
+  node: string,
+  values: Pick<NodeValues, 'home'>,
+  moreCopies: BackupConfig['copies'] = [],
+): Promise<BackupPlan> {
+  const config = known.config?.nodes[node]?.backup;
+  if (known.config === undefined || config === undefined) {
+    throw new QuorateError('usage', `quorate.yaml describes no backup for ${node}`, {
+      hint: 'Give the node "backup:" with a threshold and its custodians, as docs/wallet-backup.md shows.',
+    });
+  }
+  assertSeparateCustodians(known.wallet.name, known.config.nodes);
+  const base = (await context.config())?.folder ?? context.cwd;
+  const all = [...config.copies.map((copy) => ({ ...copy, folder: resolve(base, copy.folder) })), ...moreCopies];
+  return {
+    config: { ...config, copies: [...new Map(all.map((copy) => [copy.folder, copy])).values()] },
+    home: homeOf(context, values.home),
+    openpgp: await context.openpgp(),
+    readKey: (file) => readBounded(resolve(base, file)),
+  };
+}
+
+export function warnOfSameDisk({ output }: Context, copies: readonly Pick<Copy, 'offDisk'>[]): void {
+  if (copies.some(({ offDisk }) => offDisk)) return;
+  output.warn(
+    "every copy of the backup is on the file system of the node's keys. Mount other storage, and run quorate shares backup --to there.",
+  );
+}

@@ -1,0 +1,129 @@
+import { agree } from '../../../cli/changes.ts';
+import { defineCommand } from '../../../cli/command.ts';
+import type { Context } from '../../../cli/context.ts';
+import { wholeNumber } from '../../../cli/whole-number.ts';
+import type { Config } from '../../../config/config.ts';
+import { appendYaml, hasEntry, replaceYamlString } from '../../../core/documents/append.ts';
+import { diffLines } from '../../../core/documents/difference.ts';
+import { QuorateError } from '../../../core/errors.ts';
+import { rewriteFile } from '../../../core/files/files.ts';
+import { hangingLines } from '../../../core/layout.ts';
+import { epochOf } from '../../shares/epochs.ts';
+import { gather } from '../../shares/relay.ts';
+import { isPinnedKey } from '../../shares/signing.ts';
+import { walletArgument } from './open-node.ts';
+import { openStores } from './stores.ts';
+import { type DescribedWallet, knownWallet, placeOf, walletOptions } from './wallet.ts';
+
+/** `quorate shares replace-key WALLET`: pins a node's new signing key, and keeps the old one for the epochs that it signed. */
+export const command = defineCommand({
+  arguments: [walletArgument],
+  options: {
+    ...walletOptions,
+    'node': { value: 'NAME', description: 'the node whose signing key is lost or stolen' },
+    'key': { value: 'KEY', description: 'its new key, as quorate shares enroll printed it on the node' },
+    'last-epoch': {
+      value: 'N',
+      description: 'the last epoch for which the old key counts (default: the last one that it signed in any store)',
+    },
+    'yes': { description: 'change quorate.yaml without asking' },
+  },
+  examples: [
+    {
+      command: 'quorate shares replace-key treasury --node north --key "$NEW_KEY"',
+      text: 'by an operator; shows the change to quorate.yaml, and the next steps',
+    },
+  ],
+  async run(context, values, [name = '']) {
+    const { node, key } = values;
+    if (node === undefined || key === undefined || !isPinnedKey(key)) {
+      throw new QuorateError(
+        'usage',
+        'give --node, and --key with the key that quorate shares enroll printed on that node',
+      );
+    }
+    const known = await knownWallet(context, name, values);
+    placeOf(known, node);
+    const { wallet } = known;
+    const old = wallet.nodes.get(node) ?? '';
+    if (old === key) {
+      context.output.result({ wallet: name, node, changed: false }, () => [
+        `quorate.yaml already has this key for ${node}`,
+      ]);
+      return undefined;
+    }
+    if ([...wallet.nodes.values(), ...(wallet.formerKeys ?? []).map((one) => one.key)].includes(key)) {
+      throw new QuorateError('usage', 'this key belongs to another node, or was replaced before', {
+        hint: 'Create a new one with quorate shares enroll, in a folder without a signing key.',
+      });
+    }
+    const given = values['last-epoch'];
+    const lastEpoch =
+      given === undefined ? await findLastEpoch(context, known, node) : wholeNumber(given, '--last-epoch', 0);
+    const config = (await context.config()) as Config;
+    const text = withNewKey(config.text, ['wallets', name, 'nodes', node], key, {
+      'key': old,
+      'last-epoch': lastEpoch,
+    });
+    for (const line of diffLines(config.text, text)) context.output.say(line);
+    await agree(
+      context,
+      values.yes === true,
+      `Did ${node}'s own people read this key to you, and should quorate.yaml be changed?`,
+    );
+    await rewriteFile(config.file, text);
+    context.output.result({ wallet: name, node, changed: true, signingKey: key, lastEpoch }, () => [
+      `${node} has a new key in quorate.yaml. The old one counts up to epoch ${lastEpoch}.`,
+      ...nextSteps(known, node).flatMap((step, at) => hangingLines(`  ${at + 1}. `, step)),
+    ]);
+    return undefined;
+  },
+});
+
+/** The node's own store may be lost with it. Every epoch that can be committed is staged in the other stores too. */
+async function findLastEpoch(context: Context, known: DescribedWallet, node: string): Promise<number> {
+  const { wallet } = known;
+  const { statements, faults } = await gather(wallet, (await openStores(context, known)).reached);
+  for (const [other, { message }] of faults) {
+    if (other === node) continue;
+    throw new QuorateError('server-unreachable', `the store of ${other} was not read: ${message}`, {
+      hint: "It shows which epochs the old key signed. If it is lost too, give --last-epoch with the last backup's epoch.",
+    });
+  }
+  const last = Math.max(0, ...statements.filter((one) => one.node === node).map((one) => epochOf(wallet, one) ?? 0));
+  if (last > 0) return last;
+  throw new QuorateError('epoch-uncommitted', `no store has a statement that the present key of ${node} signed`, {
+    hint: 'If the stores are new, give --last-epoch with the epoch of the last backup. For a wallet without shares, give 0.',
+  });
+}
+
+function withNewKey(text: string, node: readonly string[], key: string, former: object): string {
+  const replaced = replaceYamlString(text, [...node, 'signing-key'], key);
+  if (replaced === undefined) {
+    throw new QuorateError(
+      'document-invalid',
+      'the signing key is not written in the node itself, so it cannot be replaced',
+      {
+        hint: 'Write the key into the node in place of its YAML alias.',
+      },
+    );
+  }
+  const list = [...node, 'former-signing-keys'];
+  return hasEntry(replaced, list)
+    ? appendYaml(replaced, list, [former])
+    : appendYaml(replaced, node, { 'former-signing-keys': [former] });
+}
+
+function nextSteps({ wallet, tlsRoots }: DescribedWallet, node: string): string[] {
+  const on = `${wallet.name} --node ${node}`;
+  return [
+    ...(tlsRoots.has(node)
+      ? [`On ${node}, create its new tls-root for quorate.yaml: quorate node tls ${on} --root`]
+      : []),
+    'Review the file, and give it to every node and operator. Generate units and manifests again. The other nodes keep running meanwhile.',
+    `Update the stores: quorate shares refresh ${wallet.name}`,
+    `On ${node}, check its share: quorate shares verify ${on}`,
+    `If the share is lost, restore it there: quorate shares restore ${on} --backup DIR`,
+    "Refresh the shares with the MPC program, because the old disk or key may be in somebody's hands.",
+  ];
+}

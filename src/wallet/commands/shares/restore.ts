@@ -1,0 +1,57 @@
+import { resolve } from 'node:path';
+import { acceptOptions, remoteOption } from '../../../ceremony/commands/ceremony-setting.ts';
+import { shareOptions } from '../../../ceremony/commands/share-sources.ts';
+import { ceremonyOptions, conductShort } from '../../../ceremony/commands/short-ceremony.ts';
+import { defineCommand } from '../../../cli/command.ts';
+import { defined } from '../../../core/defined.ts';
+import { QuorateError } from '../../../core/errors.ts';
+import { walletArgument } from './open-node.ts';
+import { homeOf, knownWallet, nodeOf, nodeOptions, placeOf } from './wallet.ts';
+
+/** `quorate shares restore WALLET`: the `restore-share` ceremony without a script. */
+export const command = defineCommand({
+  arguments: [walletArgument],
+  options: {
+    ...nodeOptions,
+    'backup': { value: 'DIR', description: 'the folder of the backup' },
+    'trial': { description: 'open and check the backup, and store nothing' },
+    'go-back': { description: 'the backup is of an earlier epoch, to which all nodes go back' },
+    'share-file': {
+      ...shareOptions['share-file'],
+      description: "a custodian's file from the backup's pieces folder; once for each",
+    },
+    'share-fd': shareOptions['share-fd'],
+    ...remoteOption,
+    'as': ceremonyOptions.as,
+    'records': ceremonyOptions.records,
+    ...acceptOptions,
+  },
+  examples: [
+    {
+      command: 'quorate shares restore treasury --node north --backup /mnt/backup/treasury-north-epoch-2-5c1f09aa',
+      text: 'on the node, with its custodians at the terminal',
+    },
+    {
+      command: 'quorate shares restore treasury --node north --backup "$BACKUP" --trial --remote handover',
+      text: 'once a year: custodians on their own machines; nothing is stored',
+    },
+  ],
+  async run(context, values, [wallet = '']) {
+    if (values.backup === undefined)
+      throw new QuorateError('usage', '--backup is missing: name the folder of the backup');
+    const node = nodeOf(context, values.node);
+    const { cluster } = placeOf(await knownWallet(context, wallet, { 'accept-shared-root': true }), node).choice;
+    const script = {
+      'title': `${values.trial === true ? 'Trial restore' : 'Restore'} of the share of ${node} in ${wallet}`,
+      wallet,
+      node,
+      'home': homeOf(context, values.home),
+      'backup': resolve(context.cwd, values.backup),
+      'go-back': values['go-back'],
+      'trial': values.trial,
+      // A namespace from the environment is that of the node's store, and not one with a seal.
+      'namespace': undefined,
+    };
+    return conductShort(context, 'restore-share', { ...values, ...defined({ cluster }) }, { flags: () => script });
+  },
+});

@@ -1,0 +1,89 @@
+import type { Context } from '../../../cli/context.ts';
+import { assertFault } from '../../../core/errors.ts';
+import { findBackups, isOffDisk } from '../../backup/copies.ts';
+import { missingBackups } from '../../shares/confirmation.ts';
+import type { EpochView, Wallet } from '../../shares/epochs.ts';
+import { committedEpoch } from '../../shares/node-state.ts';
+import { readOwnHeader } from '../../shares/own-share.ts';
+import type { Node } from '../../shares/ports.ts';
+import { checkOwnShare } from '../../shares/retire.ts';
+import type { Finding } from '../../shares/verify.ts';
+import { backupPlan } from './open-node.ts';
+import type { KnownWallet, NodeValues } from './wallet.ts';
+
+/** Decrypts the shares that this node holds, and reads its backups. Changes nothing. */
+export async function verifyNode(
+  context: Context,
+  known: KnownWallet,
+  node: Node,
+  values: NodeValues,
+): Promise<Finding[]> {
+  const { absent } = node.keys.signer;
+  const findings: Finding[] =
+    absent === undefined ? [] : [{ verdict: 'wrong', text: `${absent.message}. ${absent.hint ?? ''}` }];
+  const attempt = async (
+    epoch: number | undefined,
+    verdict: Finding['verdict'],
+    check: () => Promise<readonly Finding[]>,
+  ): Promise<void> => {
+    const found = await check().catch((error: unknown): Finding[] => {
+      assertFault(error);
+      if (error.code.startsWith('server-') || error.code === 'sealed') throw error;
+      return [{ verdict, text: [error.message, error.hint].filter((part) => part !== undefined).join('. ') }];
+    });
+    findings.push(...found.map((one) => (epoch === undefined ? one : { ...one, epoch })));
+  };
+  await attempt(undefined, 'wrong', async () => {
+    const { current } = await committedEpoch(known.wallet, node);
+    await attempt(current.epoch, 'wrong', () => checkShare(known.wallet, node, current));
+    for (const epoch of (await node.keys.epochs()).filter((one) => one < current.epoch).sort((a, b) => a - b)) {
+      await attempt(epoch, 'open', async () => {
+        await readOwnHeader(known.wallet, node, epoch);
+        return [{ verdict: 'open', text: 'its share is kept, and was decrypted' }];
+      });
+    }
+    await attempt(current.epoch, 'wrong', () => checkBackups(context, known, node, current, values));
+    return [];
+  });
+  return findings.map((one) => ({ ...one, node: node.name }));
+}
+
+async function checkShare(wallet: Wallet, node: Node, current: EpochView): Promise<Finding[]> {
+  const check = await checkOwnShare(wallet, node, current);
+  const words = {
+    commitment: 'matches its commitment',
+    verifier: 'the verifier accepts it',
+    none: 'its content was not checked',
+  };
+  return [{ verdict: 'good', text: `its share was decrypted, and ${words[check ?? 'none']}` }];
+}
+
+async function checkBackups(
+  context: Context,
+  known: KnownWallet,
+  { name }: Node,
+  current: EpochView,
+  values: NodeValues,
+): Promise<Finding[]> {
+  const { wallet } = known;
+  if (wallet.backups?.has(name) !== true) return [];
+  const plan = known.config && (await backupPlan(context, known, name, values));
+  if (plan === undefined || plan.config.copies.length === 0) {
+    const text = 'its backup was not read, because quorate.yaml names no folder: quorate shares backup --to reads one';
+    return missingBackups(wallet, current).includes(name) ? [] : [{ verdict: 'open', text }];
+  }
+  const findings: Finding[] = [];
+  for (const { folder } of plan.config.copies) {
+    const offDisk = await isOffDisk(folder, plan.home);
+    const found = await findBackups(wallet, name, current, plan.config, folder);
+    const good = found.find((one) => 'backup' in one);
+    const problem = found.find((one) => 'problem' in one)?.problem ?? `${folder} has no backup of this epoch`;
+    const where = offDisk ? '' : ", but is on the file system of the node's keys";
+    findings.push(
+      good === undefined
+        ? { verdict: 'wrong', text: `${problem}. quorate shares backup writes it again` }
+        : { verdict: offDisk ? 'good' : 'open', text: `${good.folder} matches its signed manifest${where}` },
+    );
+  }
+  return findings;
+}

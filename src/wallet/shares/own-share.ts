@@ -1,0 +1,171 @@
+import { isDeepStrictEqual } from 'node:util';
+import { isQuorateError, QuorateError } from '../../core/errors.ts';
+import { hashOf, type Header, openSalted, SHARE, withoutSalt } from './envelope.ts';
+import {
+  ACKNOWLEDGED,
+  COMMIT,
+  commitOf,
+  type EpochView,
+  isLost,
+  isSignedByNode,
+  previousEpoch,
+  READABLE,
+  type Wallet,
+} from './epochs.ts';
+import { conflict, publish } from './node-state.ts';
+import type { Node } from './ports.ts';
+import { readStatement, type Signed, statementText } from './statement.ts';
+
+/** A node's share after decryption. */
+export interface OwnShare {
+  readonly header: Header;
+  /** The hash of its envelope. */
+  readonly envelope: string;
+  readonly salted: Uint8Array;
+  /** A view of `salted`. */
+  readonly share: Uint8Array;
+}
+
+/**
+ * Decrypts the node's share of an epoch, calls `use` with it, and wipes it.
+ * @param epoch a number, or an epoch whose commit record the share must match.
+ * @throws QuorateError `share-undecryptable`, `statement-invalid`, `epoch-conflict`, `share-invalid`.
+ */
+export async function withOwnShare<T>(
+  wallet: Wallet,
+  node: Node,
+  epoch: number | EpochView,
+  use: (own: OwnShare) => T | Promise<T>,
+): Promise<T> {
+  const number = typeof epoch === 'number' ? epoch : epoch.epoch;
+  const envelope = await ownEnvelope(wallet, node, number);
+  const opener = await node.keys.opener(number);
+  if (envelope === undefined || opener === undefined) {
+    const what = envelope === undefined ? 'share in the store' : 'private key';
+    throw new QuorateError('share-undecryptable', `${node.name} has no ${what} for epoch ${number}`, {
+      hint: await recoveryHint(wallet, node, epoch, envelope === undefined),
+    });
+  }
+  const { header } = readStatement(SHARE, envelope.text);
+  if (typeof epoch !== 'number' && !isCommittedEnvelope(wallet, epoch, envelope, header)) {
+    throw conflict(wallet, number, `the stored share of ${node.name} does not match the commit record`);
+  }
+  const salted = await openSalted(envelope.text, opener);
+  try {
+    return await use({ header, envelope: hashOf(envelope.text), salted, share: withoutSalt(salted) });
+  } finally {
+    salted.fill(0);
+  }
+}
+
+/** Decrypts the node's share, only to see that it can. @throws as `withOwnShare`. */
+export function readOwnHeader(wallet: Wallet, node: Node, epoch: number | EpochView): Promise<Header> {
+  return withOwnShare(wallet, node, epoch, ({ header }) => header);
+}
+
+/** The reason why the node's share is lost; undefined when it can be read. Other errors are thrown. */
+export async function findLoss(
+  wallet: Wallet,
+  node: Node,
+  epoch: number | EpochView,
+): Promise<QuorateError | undefined> {
+  try {
+    await readOwnHeader(wallet, node, epoch);
+    return undefined;
+  } catch (error) {
+    if (isQuorateError(error, 'share-undecryptable')) return error;
+    throw error;
+  }
+}
+
+/**
+ * Whether an envelope holds the share that the commit record names. A restored share is encrypted again, so its envelope
+ * differs, but its header, with the hash of the salted share, is the staged one.
+ */
+export function isCommittedEnvelope(wallet: Wallet, epoch: EpochView, envelope: Signed, header: Header): boolean {
+  if (epoch.commit === undefined) return true;
+  const named = readStatement(COMMIT, epoch.commit).staged.find(({ node }) => node === envelope.node)?.envelope;
+  if (named === hashOf(envelope.text)) return true;
+  return isDeepStrictEqual(committedHeader(wallet, epoch, envelope.node), header);
+}
+
+/** The header that a node staged for a committed epoch, if the staged shares of all nodes match the commit record. */
+export function committedHeader(wallet: Wallet, epoch: EpochView, node: string): Header | undefined {
+  try {
+    const restated = commitOf(wallet, epoch);
+    const matches = restated !== undefined && statementText(COMMIT, restated) === epoch.commit;
+    return matches ? epoch.staged.get(node)?.header : undefined;
+  } catch (error) {
+    if (isQuorateError(error, 'epoch-conflict')) return undefined;
+    throw error;
+  }
+}
+
+/** The node's envelope of an epoch. @throws QuorateError `statement-invalid` when another key signed it. */
+export async function ownEnvelope(wallet: Wallet, node: Node, epoch: number): Promise<Signed | undefined> {
+  const [one] = await node.store.envelopes([epoch]);
+  if (one === undefined) return undefined;
+  const { header } = readStatement(SHARE, one.text);
+  const isOwn = one.node === node.name && header.node === node.name && header.wallet === wallet.name;
+  if (isOwn && isSignedByNode(wallet, SHARE.format, one, epoch)) return one;
+  throw new QuorateError('statement-invalid', `the share of ${node.name} in the store was not signed by ${node.name}`, {
+    hint: 'Somebody else wrote it. Do not start the node, and find out who can write there.',
+  });
+}
+
+/** The epochs for which the node has a key or an envelope, oldest first. */
+export async function heldEpochs(node: Node): Promise<readonly number[]> {
+  const stored = (await node.store.headers()).map(({ epoch }) => epoch);
+  return [...new Set([...(await node.keys.epochs()), ...stored])].sort((a, b) => a - b);
+}
+
+/** The key goes first: if the process is killed in between, the envelope that is left cannot be decrypted. */
+export async function destroyEpoch(node: Node, epoch: number): Promise<void> {
+  await node.keys.destroy(epoch);
+  await node.store.dropEnvelope(epoch);
+}
+
+/** The node's state must know the epoch already, so that an older one is refused from then on. */
+export async function publishAcknowledged(
+  wallet: Wallet,
+  node: Node,
+  { epoch, commit = '' }: EpochView,
+): Promise<void> {
+  await publish(
+    node,
+    'acknowledged',
+    statementText(ACKNOWLEDGED, { wallet: wallet.name, epoch, commit: hashOf(commit) }),
+  );
+}
+
+/** Reports a lost or a restored share to the other nodes. @returns false when they know that already. */
+export async function reportReadable(wallet: Wallet, node: Node, view: EpochView, readable: boolean): Promise<boolean> {
+  if (isLost(view, node.name) !== readable) return false;
+  const sequence = (view.readable.get(node.name)?.sequence ?? 0) + 1;
+  await publish(
+    node,
+    'readable',
+    statementText(READABLE, { wallet: wallet.name, epoch: view.epoch, sequence, readable }),
+  );
+  return true;
+}
+
+/** Names only the ways that can work for this wallet. */
+async function recoveryHint(wallet: Wallet, node: Node, epoch: number | EpochView, inStore: boolean): Promise<string> {
+  const previous = typeof epoch === 'number' ? 0 : previousEpoch(epoch);
+  const ways = [
+    ...(wallet.backups?.has(node.name) === true ? ['Restore it from its backup: quorate shares restore.'] : []),
+    ...((await node.keys.epochs()).includes(previous)
+      ? [`All nodes can go back together: quorate shares revert ${wallet.name} --to ${previous}.`]
+      : []),
+    ...(wallet.nodes.size > wallet.threshold
+      ? ['The other nodes can still sign, and can give this node a new share in the next epoch.']
+      : []),
+  ];
+  const copy = inStore
+    ? 'A snapshot of its cluster since the last refresh has it, and kv undelete restores a deleted entry.'
+    : 'Check --home: only the node’s folder or HSM has this key.';
+  const final =
+    'This wallet needs all its nodes: without this share or a backup of it, the key is lost. Delete nothing.';
+  return [copy, ...(ways.length === 0 ? [final] : ways)].join(' ');
+}

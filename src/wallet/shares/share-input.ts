@@ -1,0 +1,120 @@
+import * as v from 'valibot';
+import { QuorateError } from '../../core/errors.ts';
+import {
+  type Header,
+  MAX_INDEX,
+  MAX_NUMERIC_INDEX,
+  MAX_POINTS,
+  MAX_SHARE_BYTES,
+  pointSchema,
+  runSchema,
+  schemeSchema,
+} from './envelope.ts';
+import { epochSchema } from './statement.ts';
+
+/** Values as MPC programs and people write them, brought into the one spelling of a header. No message quotes a value. */
+
+/** The largest share in hexadecimal, and the largest commitment. */
+export const MAX_DOCUMENT_BYTES = 2 * MAX_SHARE_BYTES + (128 << 10);
+
+/** A share and its public data, as far as a document gives them. The receiver wipes the share. */
+export interface ShareDocument {
+  readonly share: Uint8Array;
+  readonly scheme: string | undefined;
+  readonly index: Header['index'] | undefined;
+  readonly commitment: readonly string[] | undefined;
+  readonly run: string | undefined;
+  readonly epoch: number | undefined;
+}
+
+type Refuse = (problem: string) => QuorateError;
+const asUsage: Refuse = (problem) => new QuorateError('usage', `--${problem}`);
+const asDocument: Refuse = (problem) =>
+  new QuorateError('share-invalid', `the input is not a share document: ${problem}`, {
+    hint: 'Nothing was stored. Check that the program succeeded, and that it prints one JSON object and nothing else.',
+  });
+
+/** Lower-case hexadecimal without `0x`; undefined for any other text. */
+export function normaliseHex(text: string): string | undefined {
+  const hex = text.trim().toLowerCase().replace(/^0x/, '');
+  return v.is(pointSchema, hex) ? hex : undefined;
+}
+
+export function parseScheme(value: unknown, refuse = asUsage): string {
+  const scheme = typeof value === 'string' ? value.toLowerCase() : '';
+  if (v.is(schemeSchema, scheme)) return scheme;
+  throw refuse('scheme must be a name of up to 32 letters, digits, dots and dashes, such as dkls23');
+}
+
+export function parseIndex(value: unknown, refuse = asUsage): Header['index'] {
+  // A JSON number above 2^53 has lost digits before it gets here.
+  const text = typeof value === 'number' && Number.isSafeInteger(value) ? value.toString() : value;
+  const index = typeof text === 'string' && /^(?:\d{1,100}|0x[0-9a-f]{1,100})$/i.test(text) ? BigInt(text) : -1n;
+  if (index >= 0n && index <= MAX_INDEX) return index <= MAX_NUMERIC_INDEX ? Number(index) : index.toString();
+  throw refuse(
+    'index must be a whole number of at most 256 bits, in decimal or after 0x; in JSON, a large one is a string',
+  );
+}
+
+export function parseCommitment(value: unknown, refuse = asUsage): string[] {
+  const list: readonly unknown[] = Array.isArray(value) ? value : [undefined];
+  if (list.length > MAX_POINTS) throw refuse(`commitment has more than ${MAX_POINTS} points`);
+  return list.map((point) => {
+    const hex = typeof point === 'string' ? normaliseHex(point) : undefined;
+    if (hex !== undefined) return hex;
+    throw refuse('commitment must be a list of points of 1 to 128 bytes each, in hexadecimal');
+  });
+}
+
+export function parseRun(value: unknown, refuse = asUsage): string {
+  if (v.is(runSchema, value)) return value;
+  throw refuse('run must have 1 to 128 letters, digits and . _ : -');
+}
+
+const KEYS = ['share', 'shareHex', 'scheme', 'index', 'commitment', 'run', 'epoch'];
+
+/** @throws QuorateError `share-invalid`. */
+export function parseShareDocument(text: string): ShareDocument {
+  const parsed = v.safeParse(v.pipe(v.string(), v.parseJson(), v.record(v.string(), v.unknown())), text);
+  if (!parsed.success || !text.trimStart().startsWith('{')) {
+    throw asDocument(text.trim() === '' ? 'it is empty' : 'it is not a JSON object');
+  }
+  const fields = parsed.output;
+  if (Object.keys(fields).some((key) => !KEYS.includes(key))) throw asDocument(`it may only have ${KEYS.join(', ')}`);
+  const optional = <T>(key: string, parse: (value: unknown, refuse: Refuse) => T): T | undefined =>
+    fields[key] === undefined ? undefined : parse(fields[key], asDocument);
+  return {
+    scheme: optional('scheme', parseScheme),
+    index: optional('index', parseIndex),
+    commitment: optional('commitment', parseCommitment),
+    run: optional('run', parseRun),
+    epoch: optional('epoch', (value) => {
+      if (v.is(epochSchema, value)) return value;
+      throw asDocument('epoch must be a whole number from 1');
+    }),
+    share: decodeShare(fields['share'], fields['shareHex']),
+  };
+}
+
+/** Node's decoders skip characters that they do not know, so the text is checked first. */
+function decodeShare(base64: unknown, hex: unknown): Uint8Array {
+  if ((base64 === undefined) === (hex === undefined)) throw asDocument('it needs either share or shareHex');
+  if (hex !== undefined) {
+    if (typeof hex !== 'string' || !/^(?:0x)?[0-9a-f]*$/i.test(hex) || hex.length % 2 !== 0) {
+      throw asDocument('shareHex is not hexadecimal');
+    }
+    return decode(hex.replace(/^0x/i, ''), 'hex');
+  }
+  const isBase64 =
+    typeof base64 === 'string' &&
+    /^[\w+/-]*={0,2}$/.test(base64) &&
+    (base64.endsWith('=') ? base64.length % 4 === 0 : base64.length % 4 !== 1);
+  if (!isBase64) throw asDocument('share is not base64');
+  return decode(base64, 'base64');
+}
+
+/** Into memory of its own, which can be wiped: `Buffer.from` would use Node's shared pool. */
+function decode(text: string, encoding: 'hex' | 'base64'): Uint8Array {
+  const bytes = Buffer.alloc(Buffer.byteLength(text, encoding));
+  return new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.write(text, encoding));
+}

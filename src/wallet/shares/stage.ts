@@ -1,0 +1,237 @@
+import { timingSafeEqual } from 'node:crypto';
+import { defined } from '../../core/defined.ts';
+import { isQuorateError, QuorateError } from '../../core/errors.ts';
+import { abandonEpoch, findOpenVote, isOver } from './abandon.ts';
+import { type CommitmentCheck, verifyCommitment } from './commitment.ts';
+import { assertShareSize, type Header, sealShare, SHARE } from './envelope.ts';
+import { describeSet, emptyEpoch, isHopeless, STAGED, viewOf, type Wallet, type WalletView } from './epochs.ts';
+import { conflict, followed, publish, rememberCommitted, stateOf } from './node-state.ts';
+import { findLoss, heldEpochs, ownEnvelope, type OwnShare, reportReadable, withOwnShare } from './own-share.ts';
+import type { Node, NodeState } from './ports.ts';
+import { signStatement, statementText } from './statement.ts';
+import { assertWalletKey } from './wallet-key.ts';
+
+/** A share that a node is given to stage. */
+export interface NewShare extends Pick<Header, 'scheme' | 'index'> {
+  readonly share: Uint8Array;
+  readonly commitment: readonly string[];
+  /** Default: the open epoch of the same run, or else the next free number. */
+  readonly epoch?: number | undefined;
+  readonly run?: string | undefined;
+  readonly from?: number | undefined;
+}
+
+interface Staging {
+  readonly epoch: number;
+  readonly commitment: CommitmentCheck;
+}
+
+/** The committed epoch, those that are kept because it is not confirmed, and those that are staged. */
+export const MAX_STORED_EPOCHS = 64;
+
+/**
+ * Checks, encrypts, stores and reads back this node's share of an epoch, and publishes that. Repeating it with the same
+ * share changes nothing. Nothing is stored or abandoned for a share that a check refuses.
+ * @throws QuorateError `epoch-conflict`, `epoch-stale`, `commitment-mismatch`, `share-invalid`, `node-busy`, and as the
+ * store does.
+ */
+export function stage(wallet: Wallet, node: Node, given: NewShare): Promise<Staging> {
+  return node.state.exclusively(() => stageLocked(wallet, node, given));
+}
+
+/**
+ * Stages the share of an earlier epoch, which this node has kept, as the next epoch. Going back is a commit like any
+ * other: it takes all nodes, and the epoch numbers only rise, so a rolled-back store cannot cause it.
+ * @throws QuorateError `share-undecryptable` when the node no longer has that share; as `stage`.
+ */
+export function stageKept(wallet: Wallet, node: Node, from: number, epoch?: number): Promise<Staging> {
+  return node.state.exclusively(async () => {
+    const view = followed(wallet, await stateOf(node), viewOf(wallet, await node.store.statements()));
+    if (from >= view.committed) {
+      throw conflict(
+        wallet,
+        from,
+        `the nodes can only go back to an epoch before the committed one, ${view.committed}`,
+      );
+    }
+    if ((await findLoss(wallet, node, from)) !== undefined) {
+      const keys = await node.keys.epochs();
+      const kept = (await node.store.headers())
+        .map((one) => one.epoch)
+        .filter((one) => one < view.committed && keys.includes(one));
+      throw new QuorateError('share-undecryptable', `${node.name} does not have its share of epoch ${from} any more`, {
+        hint:
+          `It keeps ${kept.length === 0 ? 'no earlier epoch' : `the epochs ${kept.join(', ')}`}. ` +
+          `With a backup of epoch ${from}, use quorate shares restore --go-back on this node.`,
+      });
+    }
+    return withOwnShare(wallet, node, from, (own) => stageLocked(wallet, node, { ...earlierShare(own), epoch }));
+  });
+}
+
+/** The share of an earlier epoch, ready to be staged again. */
+export function earlierShare({ header, share }: Pick<OwnShare, 'header' | 'share'>): NewShare {
+  const { scheme, index, commitment, run } = header;
+  // An epoch that went back has the shares of its source, which other nodes may take from either.
+  return { share, scheme, index, commitment, run, from: header.from ?? header.epoch };
+}
+
+async function stageLocked(wallet: Wallet, node: Node, given: NewShare): Promise<Staging> {
+  assertShareSize(given.share);
+  const before = await stateOf(node);
+  const view = followed(wallet, before, viewOf(wallet, await node.store.statements()));
+  const headerAt = (epoch: number, previous = view.committed): Omit<Header, 'hash'> => ({
+    wallet: wallet.name,
+    node: node.name,
+    epoch,
+    previous,
+    scheme: given.scheme,
+    threshold: wallet.threshold,
+    index: given.index,
+    commitment: [...given.commitment],
+    ...defined({ run: given.run, from: given.from }),
+  });
+  const commitment = await verifyCommitment(headerAt(1), given.share);
+  const isStored = (epoch: number): Promise<boolean> =>
+    withOwnShare(wallet, node, epoch, (own) => isSame(own, headerAt(epoch, own.header.previous), given.share)).catch(
+      (error: unknown) => {
+        if (isQuorateError(error, 'share-undecryptable')) return false;
+        throw error;
+      },
+    );
+  if (given.epoch === undefined && view.committed > 0 && (await isStored(view.committed))) {
+    return { epoch: view.committed, commitment };
+  }
+  const epoch = given.epoch ?? (await chooseEpoch(node, before, view, headerAt, isStored));
+  const header = headerAt(epoch);
+  await assertStageable(wallet, node, before, view, epoch);
+  await assertWalletKey(wallet, view, header);
+  if (wallet.verifier?.readsShare === true) await node.verify?.([header], { node: node.name, share: given.share });
+  await leaveLostEpoch(wallet, node, before, view);
+  if (given.epoch === undefined) await abandonEarlier(wallet, node, view, epoch);
+  await store(wallet, node, view, header, given.share);
+  return { epoch, commitment };
+}
+
+/** The nodes choose without talking to each other: each joins the epoch of the same run, or takes the next number. */
+async function chooseEpoch(
+  node: Node,
+  { decided }: NodeState,
+  view: WalletView,
+  headerAt: (epoch: number) => Omit<Header, 'hash'>,
+  isStored: (epoch: number) => Promise<boolean>,
+): Promise<number> {
+  const held = await heldEpochs(node);
+  const stored = (await node.store.headers()).map(({ epoch }) => epoch);
+  const lowest = Math.max(
+    view.committed + 1,
+    ...stored,
+    (decided?.epoch ?? 0) + (decided?.decision === 'abandoned' ? 1 : 0),
+  );
+  const numbers = [...new Set([...view.epochs.keys(), ...held])].filter((one) => one >= lowest).sort((a, b) => a - b);
+  for (const epoch of numbers) {
+    const known = view.epochs.get(epoch) ?? emptyEpoch(epoch);
+    const set = describeSet(headerAt(epoch));
+    if (isHopeless(known) || [...known.staged.values()].some(({ header }) => describeSet(header) !== set)) continue;
+    const isUsed = stored.includes(epoch) || known.staged.has(node.name) || decided?.epoch === epoch;
+    if (!isUsed || (await isStored(epoch))) return epoch;
+  }
+  return Math.max(view.committed, decided?.epoch ?? 0, ...numbers, ...stored) + 1;
+}
+
+async function assertStageable(
+  wallet: Wallet,
+  node: Node,
+  state: NodeState,
+  view: WalletView,
+  epoch: number,
+): Promise<void> {
+  const current = view.epochs.get(view.committed);
+  if (
+    current !== undefined &&
+    view.committed > state.committed &&
+    (await findLoss(wallet, node, current)) === undefined
+  ) {
+    const first = `quorate shares refresh ${wallet.name} --node ${node.name}`;
+    throw conflict(wallet, epoch, `this node has not switched to epoch ${view.committed} yet: ${first}`);
+  }
+  if (epoch <= view.committed) throw conflict(wallet, epoch, `epoch ${view.committed} is already committed`);
+  if ((state.decided?.epoch ?? 0) > epoch) throw conflict(wallet, epoch, 'a later epoch is in progress');
+  const isAbandoned = state.decided?.epoch === epoch && state.decided.decision === 'abandoned';
+  if (isAbandoned || isHopeless(view.epochs.get(epoch) ?? emptyEpoch(epoch))) {
+    throw conflict(wallet, epoch, 'it was abandoned, or a node contradicted itself; use the next number');
+  }
+}
+
+/** A node that has lost its share of the committed epoch cannot acknowledge it, and still needs the next one. */
+async function leaveLostEpoch(wallet: Wallet, node: Node, state: NodeState, view: WalletView): Promise<void> {
+  const current = view.epochs.get(view.committed);
+  if (current === undefined || view.committed <= state.committed) return;
+  await reportReadable(wallet, node, current, false);
+  await rememberCommitted(wallet, node, current);
+}
+
+/** An earlier attempt that is still open would keep the node waiting for shares that will never come. */
+async function abandonEarlier(wallet: Wallet, node: Node, view: WalletView, epoch: number): Promise<void> {
+  const state = await stateOf(node);
+  const open = findOpenVote(node.name, state, view);
+  if (open !== undefined && open < epoch) {
+    throw new QuorateError(
+      'epoch-conflict',
+      `${wallet.name}: this node has signed epoch ${open}, which is in progress`,
+      {
+        hint: 'Finish it with quorate shares refresh on all nodes, or abandon it on a node that has not signed it.',
+      },
+    );
+  }
+  const earlier = [...view.epochs.values()]
+    .filter((one) => one.epoch > Math.max(view.committed, state.decided?.epoch ?? 0) && one.epoch < epoch)
+    .filter((one) => one.staged.has(node.name) && !one.votes.has(node.name) && !isOver(one, node.name, view.committed))
+    .toSorted((a, b) => a.epoch - b.epoch);
+  for (const one of earlier) await abandonEpoch(wallet, node, view, one.epoch);
+}
+
+async function store(
+  wallet: Wallet,
+  node: Node,
+  view: WalletView,
+  header: Omit<Header, 'hash'>,
+  share: Uint8Array,
+): Promise<void> {
+  const { epoch } = header;
+  if ((await ownEnvelope(wallet, node, epoch)) === undefined) {
+    if ((await stateOf(node)).decided?.epoch === epoch || view.epochs.get(epoch)?.staged.has(node.name) === true) {
+      // Encrypted again, it would be another envelope than the one that the nodes were told of.
+      throw conflict(wallet, epoch, 'this node has already staged it, but its store has lost it; use the next number');
+    }
+    await assertRoom(wallet, node, header);
+    const text = await sealShare(share, header, await node.keys.make(epoch));
+    await node.store.addEnvelope(epoch, await signStatement(SHARE.format, text, node.name, node.keys.signer));
+  }
+  const staged = await withOwnShare(wallet, node, epoch, (own) => {
+    if (isSame(own, header, share)) return { header: own.header, envelope: own.envelope };
+    throw new QuorateError(
+      'epoch-conflict',
+      `${wallet.name}, epoch ${epoch}: this node has already staged another share for it`,
+      {
+        hint: 'This share was not stored. Store the shares of one run on all nodes under the next number, or without --epoch.',
+      },
+    );
+  });
+  await publish(node, 'staged', statementText(STAGED, staged));
+}
+
+/** Going back is the way out of a store that is full of bad epochs, so the limit does not apply to it. */
+async function assertRoom(wallet: Wallet, node: Node, { from }: Omit<Header, 'hash'>): Promise<void> {
+  if (from !== undefined || (await node.store.headers()).length < MAX_STORED_EPOCHS) return;
+  throw new QuorateError('epoch-conflict', `${wallet.name}: the store is full, with ${MAX_STORED_EPOCHS} epochs`, {
+    hint:
+      'Confirm the committed epoch with quorate shares confirm, so that the earlier ones are retired. Abandon staged ' +
+      'epochs with quorate shares refresh WALLET --node NODE --abandon EPOCH.',
+  });
+}
+
+function isSame(own: OwnShare, header: Omit<Header, 'hash'>, share: Uint8Array): boolean {
+  const sameHeader = describeSet(own.header) === describeSet(header) && own.header.index === header.index;
+  return sameHeader && own.share.length === share.length && timingSafeEqual(own.share, share);
+}

@@ -1,0 +1,150 @@
+import { defined } from '../../core/defined.ts';
+import { hasAutomaticEvidence, keepingNodes, lostNodes, missingBackups, unconfirmedNodes } from './confirmation.ts';
+import {
+  type EpochView,
+  type Evidence,
+  isHopeless,
+  isLost,
+  previousEpoch,
+  type Wallet,
+  type WalletView,
+} from './epochs.ts';
+import { findPending } from './node.ts';
+
+/** Where a wallet stands, by the statements of its nodes. */
+export interface WalletStatus {
+  /** The last epoch with a commit record; 0 for none. */
+  readonly committed: number;
+  /** Whether the nodes have taken every step that they can take without a person. Earlier epochs may be `kept`. */
+  readonly settled: boolean;
+  /** The epoch that is being staged or signed, if there is one. */
+  readonly next?: number;
+  /** The range of earlier epochs that some node has not retired. */
+  readonly kept?: { readonly first: number; readonly last: number };
+  readonly publicKey?: string;
+  readonly nodes: readonly NodeStatus[];
+  readonly advice: readonly Advice[];
+}
+
+interface NodeStatus {
+  readonly node: string;
+  readonly staged: readonly number[];
+  readonly signed: readonly number[];
+  /** Without the epochs whose share the node has lost. */
+  readonly acknowledged: readonly number[];
+  readonly backedUp: readonly number[];
+  readonly confirmed: readonly number[];
+  readonly retired: readonly number[];
+  readonly abandoned: readonly number[];
+  readonly lost: readonly number[];
+  /** The epochs in which it signed two statements that exclude each other. */
+  readonly contradicted: readonly number[];
+  /** The evidence with which it confirmed the committed epoch. */
+  readonly evidence?: Evidence;
+}
+
+/** Something that a person has to know or to do, with the next step. */
+export interface Advice {
+  readonly code: 'share-lost' | 'backup-missing' | 'epoch-kept' | 'no-evidence';
+  readonly severity: 'open' | 'wrong';
+  readonly text: string;
+}
+
+export function statusOf(wallet: Wallet, view: WalletView): WalletStatus {
+  const epochs = [...view.epochs.values()].toSorted((a, b) => a.epoch - b.epoch);
+  const current = view.epochs.get(view.committed);
+  const next = epochs.find((one) => one.epoch > view.committed && !isHopeless(one) && one.staged.size > 0)?.epoch;
+  const where = (has: (epoch: EpochView) => boolean): readonly number[] => epochs.filter(has).map(({ epoch }) => epoch);
+  const [staged] = current?.staged.values() ?? [];
+  return {
+    committed: view.committed,
+    settled: current !== undefined && next === undefined && isSettled(wallet, view, current),
+    ...defined({ next, kept: keptRange(wallet, view), publicKey: staged?.header.commitment[0] }),
+    nodes: [...wallet.nodes.keys()].sort().map((node) => ({
+      node,
+      staged: where((one) => one.staged.has(node)),
+      signed: where((one) => one.votes.has(node)),
+      acknowledged: where((one) => one.acknowledged.has(node) && !isLost(one, node)),
+      backedUp: where((one) => one.backups.has(node)),
+      confirmed: where((one) => one.confirmed.has(node)),
+      retired: where((one) => one.retired.has(node)),
+      abandoned: where((one) => one.abandoned.has(node)),
+      lost: where((one) => isLost(one, node)),
+      contradicted: where((one) => one.contradicted.has(node)),
+      ...defined({ evidence: current?.confirmed.get(node) }),
+    })),
+    advice: adviceFor(wallet, view),
+  };
+}
+
+function isSettled(wallet: Wallet, view: WalletView, current: EpochView): boolean {
+  if (findPending(wallet, view, current) !== undefined) return false;
+  const isBlocked = lostNodes(wallet, current).length > 0 || unconfirmedNodes(wallet, view, current).length > 0;
+  return isBlocked || keepingNodes(wallet, view, current).length === 0;
+}
+
+function keptRange(wallet: Wallet, view: WalletView): WalletStatus['kept'] {
+  const current = view.epochs.get(view.committed);
+  if (current === undefined) return undefined;
+  const lastRetired = (node: string): number =>
+    Math.max(0, ...[...view.epochs.values()].filter(({ retired }) => retired.has(node)).map(({ epoch }) => epoch));
+  const keeping = keepingNodes(wallet, view, current);
+  if (keeping.length === 0) return undefined;
+  return { first: Math.min(...keeping.map(lastRetired)) + 1, last: previousEpoch(current) };
+}
+
+export function adviceFor(wallet: Wallet, view: WalletView): Advice[] {
+  const current = view.epochs.get(view.committed);
+  if (current === undefined) return [];
+  const { epoch } = current;
+  const kept = keptRange(wallet, view);
+  const lost = lostNodes(wallet, current);
+  const missing = missingBackups(wallet, current).filter((node) => !lost.includes(node));
+  const decisions = [...current.confirmed].flatMap(([node, evidence]): Advice[] => {
+    if (evidence.type !== 'decision') return [];
+    const text = `${evidence.by} confirmed epoch ${epoch} on ${node} without evidence, on ${evidence.time.slice(0, 10)}: ${evidence.reason}`;
+    return [{ code: 'no-evidence', severity: 'open', text }];
+  });
+  return [
+    ...lost.map((node): Advice => {
+      const text = `${node} cannot read its share of epoch ${epoch}. ${recoveryStep(wallet, current, node, kept?.last)}`;
+      return { code: 'share-lost', severity: 'wrong', text };
+    }),
+    ...missing.map((node): Advice => {
+      const other = current.backups.has(node) ? ' for the custodians in quorate.yaml' : '';
+      const text = `${node} has no backup of epoch ${epoch}${other}. Run there: quorate shares backup ${wallet.name} --node ${node}`;
+      return { code: 'backup-missing', severity: 'wrong', text };
+    }),
+    ...(kept === undefined ? [] : [keptAdvice(wallet, view, current, kept)]),
+    ...decisions,
+  ];
+}
+
+function recoveryStep(wallet: Wallet, current: EpochView, node: string, kept: number | undefined): string {
+  if (current.backups.has(node)) return `Run there: quorate shares restore ${wallet.name} --node ${node} --backup DIR`;
+  if (kept !== undefined)
+    return `Go back, on every node: quorate shares revert ${wallet.name} --node NODE --to ${kept}`;
+  return wallet.nodes.size - lostNodes(wallet, current).length >= wallet.threshold
+    ? 'Give it a new share with the MPC program, as the next epoch.'
+    : 'The wallet cannot sign without it. Look for a snapshot of its cluster or a copy of its folder, and delete nothing.';
+}
+
+function keptAdvice(
+  wallet: Wallet,
+  view: WalletView,
+  current: EpochView,
+  { first, last }: NonNullable<WalletStatus['kept']>,
+): Advice {
+  const which = first < last ? `Epochs ${first} to ${last} are kept, and are` : `Epoch ${last} is kept, and is`;
+  const unconfirmed = unconfirmedNodes(wallet, view, current);
+  const isBlocked = lostNodes(wallet, current).length > 0 || missingBackups(wallet, current).length > 0;
+  const confirm = `quorate shares confirm ${wallet.name} --node NODE`;
+  const step = isBlocked
+    ? `Nothing is retired while a share or a backup of epoch ${current.epoch} is missing.`
+    : unconfirmed.length === 0 || hasAutomaticEvidence(wallet, current)
+      ? `Run quorate shares refresh ${wallet.name} on the nodes and as an operator.`
+      : current.confirmed.size > 0
+        ? `Epoch ${current.epoch} is not confirmed by ${unconfirmed.join(', ')}. Run there: ${confirm}`
+        : `Nothing shows yet that the shares of epoch ${current.epoch} can sign. Prove it with a test signature: ${confirm}`;
+  return { code: 'epoch-kept', severity: 'open', text: `${which} still a way to the key. ${step}` };
+}

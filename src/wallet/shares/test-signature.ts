@@ -1,0 +1,45 @@
+import { ed25519 } from '@noble/curves/ed25519.js';
+import { schnorr, secp256k1 } from '@noble/curves/secp256k1.js';
+import type { Evidence } from './epochs.ts';
+
+type Algorithm = Extract<Evidence, { type: 'signature' }>['algorithm'];
+type Verify = (signature: Uint8Array, message: Uint8Array, key: Uint8Array) => boolean;
+
+const verifyEcdsa: Verify = (signature, message, key) => {
+  // MPC libraries return r and s, r and s with a recovery id, or DER, and not all of them normalise s.
+  const forms = [
+    { bytes: signature, format: 'der' },
+    { bytes: signature.length === 65 ? signature.subarray(0, 64) : signature, format: 'compact' },
+  ] as const;
+  // Some sign the 32 bytes as the digest, and others hash them with SHA-256 first.
+  return forms.some(({ bytes, format }) =>
+    [false, true].some((prehash) =>
+      holds(() => secp256k1.verify(bytes, message, key, { format, prehash, lowS: false })),
+    ),
+  );
+};
+
+const ALGORITHMS: readonly (readonly [Algorithm, Verify])[] = [
+  // The strict rules of RFC 8032 refuse keys of small order, for which anybody can sign.
+  ['ed25519', (signature, message, key) => ed25519.verify(signature, message, key, { zip215: false })],
+  ['ecdsa', verifyEcdsa],
+  [
+    'bip340',
+    (signature, message, key) => schnorr.verify(signature, message, key.length > 32 ? key.subarray(1, 33) : key),
+  ],
+];
+
+/** The algorithm under which `signature` is valid for the message and the public key, all in hexadecimal. */
+export function findAlgorithm(signature: string, message: string, key: string): Algorithm | undefined {
+  const bytes = (hex: string): Uint8Array => Uint8Array.from(Buffer.from(hex, 'hex'));
+  return ALGORITHMS.find(([, verify]) => holds(() => verify(bytes(signature), bytes(message), bytes(key))))?.[0];
+}
+
+/** The library throws for a signature or key of another algorithm's length. */
+function holds(verify: () => boolean): boolean {
+  try {
+    return verify();
+  } catch {
+    return false;
+  }
+}
