@@ -1,3 +1,4 @@
+import { defined } from '../core/defined.ts';
 import { EXIT, isQuorateError } from '../core/errors.ts';
 import { applyChanges, type ApplyOptions } from '../vault/setup/apply.ts';
 import type { Change } from '../vault/setup/changes.ts';
@@ -6,33 +7,45 @@ import type { Session } from '../vault/peer.ts';
 import { agree, changeLines, changesSummary } from './changes.ts';
 import type { Context } from './context.ts';
 
-interface SetupRun {
+/** One server or namespace of a setup, and how it differs from the file. */
+export interface SetupTarget {
+  /** Labels the target's output in a setup with several targets. */
+  readonly node?: string;
+  readonly session: Session;
   readonly changes: readonly Change[];
   readonly leftovers: readonly Leftover[];
-  /** What people have to do before all is as the file says, each in a line. */
-  readonly waiting?: readonly string[];
-  /** Only compares. */
-  readonly check: boolean;
-  /** Asks nobody. */
-  readonly yes: boolean;
-  /** What to ask where nothing differs, and something is to be written all the same. */
-  readonly again?: string | undefined;
-  /** Before anybody is asked, where something is to be written. */
-  readonly prepare?: () => Promise<void>;
-  /** Is told what will be written or deleted, once that was agreed to: see `announceSetup`. */
+  /** Receives the paths that will be written or deleted, after the confirmation: see `announceSetup`. */
   readonly announce: (paths: readonly string[]) => Promise<void>;
   readonly also?: ApplyOptions['also'];
 }
 
+interface SetupRun {
+  readonly targets: readonly SetupTarget[];
+  /** Manual steps that are still needed, one per line. */
+  readonly waiting?: readonly string[];
+  /** Only compares. */
+  readonly check: boolean;
+  /** Skips the confirmation. */
+  readonly yes: boolean;
+  /** The question to ask when nothing differs but the command writes anyway. */
+  readonly again?: string | undefined;
+  /** Runs before the confirmation, if there is anything to write. */
+  readonly prepare?: () => Promise<void>;
+  /** Runs after all targets were changed. */
+  readonly finish?: () => Promise<void>;
+  /** Returns the command's additions to the result: keys for JSON and YAML, lines for the table. */
+  readonly details?: () => { readonly keys: object; readonly lines: readonly string[] };
+}
+
 /**
- * What the server has and the file no longer describes. A token that may write all that is in the file may not be allowed
- * to list what is not: then that is a warning. @param what is looked for.
+ * Runs a search for leftovers. A token that may write everything in the file may still lack `list`, which is a warning.
+ * @param what names the objects searched for, in the plural.
  */
-export async function lookForLeftovers(
+export async function lookForLeftovers<T>(
   { output }: Context,
   what: string,
-  find: () => Promise<readonly Leftover[]>,
-): Promise<readonly Leftover[]> {
+  find: () => Promise<readonly T[]>,
+): Promise<readonly T[]> {
   try {
     return await find();
   } catch (error) {
@@ -43,36 +56,29 @@ export async function lookForLeftovers(
 }
 
 /**
- * Shows how a server differs from a reviewed file and, once that is agreed to, makes it as the file says.
- * @returns the exit status: 5 where it only compared, and something differs, or where people have to do something first.
- * @throws QuorateError as `agree`, `removeLeftovers`, `applyChanges` and `prepare`.
+ * Shows how the targets differ from a reviewed file and, after one confirmation, changes them to match it.
+ * @returns the exit status: 5 if a check found a difference, or if manual steps are still needed.
+ * @throws QuorateError as `agree`, `removeLeftovers`, `applyChanges`, `prepare` and `finish`.
  */
-export async function runSetup(context: Context, session: Session, run: SetupRun): Promise<number> {
-  const { output, signal } = context;
-  const { changes, leftovers, again, waiting = [] } = run;
-  const differing = changes.filter(({ state }) => state !== 'same');
-  const count = differing.length + leftovers.length;
+export async function runSetup(context: Context, run: SetupRun): Promise<number> {
+  const { output } = context;
+  const { targets, again, waiting = [] } = run;
+  const count = targets.flatMap(pendingPaths).length;
   const report = (applied: boolean): void => {
-    const rows = [
-      ...changes.map(({ resource, state, lines }) => ({ path: resource.path, state, lines })),
-      ...leftovers.map((one) => ({ ...one, state: 'extra' })),
-    ];
+    const rows = targets.flatMap(({ node, changes, leftovers }) => [
+      ...changes.map(({ resource, state, lines }) => ({ ...defined({ node }), path: resource.path, state, lines })),
+      ...leftovers.map((one) => ({ ...defined({ node }), ...one, state: 'extra' })),
+    ]);
     const summary = changesSummary(context, { differing: count, all: rows.length, applied });
     const isWaiting = waiting.length > 0;
-    output.result({ changes: rows, applied, ...(isWaiting && { waiting }) }, () => [
+    const details = run.details?.();
+    output.result({ changes: rows, applied, ...(isWaiting && { waiting }), ...details?.keys }, () => [
       ...(isWaiting && count === 0 ? [] : [summary]),
       ...waiting,
+      ...(details?.lines ?? []),
     ]);
   };
-  if (output.format === 'table') {
-    for (const line of differing.flatMap((one) => changeLines(context, one))) output.say(line);
-    for (const { path, lines } of leftovers) {
-      const { paint } = output;
-      output.say(
-        [paint.strong(`${path} (not in the file)`), ...lines.map((line) => `  ${paint.bad(line)}`)].join('\n'),
-      );
-    }
-  }
+  if (output.format === 'table') for (const target of targets) showDifferences(context, target);
   if (run.check) {
     report(false);
     return count + waiting.length === 0 ? EXIT.done : EXIT.unverified;
@@ -80,22 +86,53 @@ export async function runSetup(context: Context, session: Session, run: SetupRun
   if (count > 0 || again !== undefined) {
     await run.prepare?.();
     await agree(context, run.yes, count === 0 && again !== undefined ? again : `Make ${count} changes?`);
-    await run.announce([...differing.map(({ resource }) => resource.path), ...leftovers.map(({ path }) => path)]);
-    // First: taking rights away must not wait for a database.
-    await removeLeftovers(session, leftovers, {
-      signal,
-      onDone: (path) => {
-        output.say(`removed  ${path}`);
-      },
-    });
-    await applyChanges(session, changes, {
-      ...(run.also === undefined ? {} : { also: run.also }),
-      signal,
-      onDone: ({ resource }) => {
-        output.say(`written  ${resource.path}`);
-      },
-    });
+    await changeTargets(context, targets);
+    await run.finish?.();
   }
   report(true);
   return waiting.length === 0 ? EXIT.done : EXIT.unverified;
+}
+
+const differs = ({ state }: Change): boolean => state !== 'same';
+
+function pendingPaths({ changes, leftovers }: SetupTarget): string[] {
+  return [...changes.filter(differs).map(({ resource }) => resource.path), ...leftovers.map(({ path }) => path)];
+}
+
+function showDifferences(context: Context, { node, changes, leftovers }: SetupTarget): void {
+  const { say, paint } = context.output;
+  const differences = [
+    ...changes.filter(differs).flatMap((one) => changeLines(context, one)),
+    ...leftovers.flatMap(({ path, lines }) => [
+      paint.strong(`${path} (not in the file)`),
+      ...lines.map((line) => `  ${paint.bad(line)}`),
+    ]),
+  ];
+  if (node !== undefined && differences.length > 0) say(paint.strong(`${node}:`));
+  for (const line of differences) say(node === undefined ? line : `  ${line}`);
+}
+
+async function changeTargets({ output, signal }: Context, targets: readonly SetupTarget[]): Promise<void> {
+  const sayDone = (verb: string, { node }: SetupTarget, path: string): void => {
+    output.say(`${verb}  ${node === undefined ? '' : `${node}: `}${path}`);
+  };
+  // Removals come first: revoking access must not wait for a database, and a renamed AppRole needs the old one's role id.
+  for (const target of targets) {
+    await target.announce(pendingPaths(target));
+    await removeLeftovers(target.session, target.leftovers, {
+      signal,
+      onDone: (path) => {
+        sayDone('removed', target, path);
+      },
+    });
+  }
+  for (const target of targets) {
+    await applyChanges(target.session, target.changes, {
+      ...defined({ also: target.also }),
+      signal,
+      onDone: ({ resource }) => {
+        sayDone('written', target, resource.path);
+      },
+    });
+  }
 }

@@ -4,7 +4,7 @@ import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { changeLines } from '../../cli/changes.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { logIn } from '../../cli/log-in.ts';
-import { lookForLeftovers, runSetup } from '../../cli/run-setup.ts';
+import { lookForLeftovers, runSetup, type SetupTarget } from '../../cli/run-setup.ts';
 import type { Session } from '../../vault/peer.ts';
 import { findChanges } from '../../vault/setup/changes.ts';
 import { announceSetup } from '../../watch/commands/announce.ts';
@@ -68,17 +68,21 @@ export const command = defineCommand({
     for (const { role, text } of await findMissedPaths(session, setup, setup.roles, signal)) {
       context.output.warn(`the role ${role} is allowed ${text}`);
     }
-    return await runSetup(context, session, {
+    const target: SetupTarget = {
+      session,
       changes,
-      waiting: [...engines.waiting, ...certificates.waiting],
       leftovers: await lookForLeftovers(context, 'roles', () => findLeftovers(session, setup, signal)),
-      check: values.check === true,
-      yes: values.yes === true,
       announce: (paths) => announceSetup(context, session, 'quorate access setup', paths),
       also: (resource) => {
         const data = engineSettings(setup, resource);
         return data === undefined ? undefined : { data, again: false };
       },
+    };
+    return await runSetup(context, {
+      targets: [target],
+      waiting: [...engines.waiting, ...certificates.waiting],
+      check: values.check === true,
+      yes: values.yes === true,
     });
   },
 });

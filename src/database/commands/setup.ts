@@ -12,7 +12,7 @@ import { findChanges } from '../../vault/setup/changes.ts';
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { logIn } from '../../cli/log-in.ts';
-import { lookForLeftovers, runSetup } from '../../cli/run-setup.ts';
+import { lookForLeftovers, runSetup, type SetupTarget } from '../../cli/run-setup.ts';
 import { announceSetup } from '../../watch/commands/announce.ts';
 
 /** `quorate db setup FILE`: makes the server's database engine what a reviewed file says, or tells how it differs. */
@@ -57,20 +57,24 @@ export const command = defineCommand({
     const isWritten = values.check !== true && (fresh || values['new-password'] === true);
     const password = isWritten ? await readSecretFile(loaded.passwordFile) : undefined;
     try {
-      return await runSetup(context, session, {
+      const target: SetupTarget = {
+        session,
         changes,
         leftovers,
-        check: values.check === true,
-        yes: values.yes === true,
-        again: values['new-password'] === true ? 'Write the password again?' : undefined,
-        prepare: async () => {
-          if (password !== undefined && values['skip-account-check'] !== true) await look(context, loaded, password);
-        },
         announce: (paths) => announceSetup(context, session, 'quorate db setup', paths),
         also: ({ kind }) => {
           if (kind !== 'connection') return undefined;
           const again = password !== undefined;
           return { data: { verify_connection: true, ...(again ? { password } : {}) }, again };
+        },
+      };
+      return await runSetup(context, {
+        targets: [target],
+        check: values.check === true,
+        yes: values.yes === true,
+        again: values['new-password'] === true ? 'Write the password again?' : undefined,
+        prepare: async () => {
+          if (password !== undefined && values['skip-account-check'] !== true) await look(context, loaded, password);
         },
       });
     } finally {
