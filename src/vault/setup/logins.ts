@@ -23,11 +23,15 @@ export const loginPath = ({
   method,
   mount,
   name,
-}: Pick<LoginMethod, 'method' | 'mount'> & { readonly name: string }): string =>
-  `auth/${mount}/${ROLES[method]}/${name}`;
+}: {
+  readonly method: RoleMethod;
+  readonly mount: string;
+  readonly name: string;
+}): string => `auth/${mount}/${ROLES[method]}/${name}`;
 
 /** What the methods call their roles. */
-export const ROLES: Readonly<Record<LoginMethod['method'], string>> = { approle: 'role', jwt: 'role', cert: 'certs' };
+export const ROLES = { approle: 'role', jwt: 'role', cert: 'certs', kubernetes: 'role' } as const;
+export type RoleMethod = keyof typeof ROLES;
 
 /** The auth methods that logins need, what their tokens are believed by, and their roles. */
 export function loginResources(logins: readonly SetupLogin[], files: SetupFiles): readonly Resource[] {
