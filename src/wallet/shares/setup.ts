@@ -1,7 +1,9 @@
 import { appRoleId, type NodeAuth, nodeLogin, type NodeRoleConfig } from '../../config/wallets.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { plain, type PolicyRule, policyText, type Resource } from '../../vault/setup/resource.ts';
-import { envelopesPlace, statementsPlace } from './kv-store.ts';
+import type { Members } from '../../vault/responses.ts';
+import { loginPath } from '../../vault/setup/logins.ts';
+import { plain, type Resource } from '../../vault/setup/resource.ts';
+import { nodePolicy, nodePolicyText, operatorPolicy, operatorPolicyText, policyPath } from './setup-policies.ts';
 
 /** A node as a setup needs to know it: a part of its description in `quorate.yaml`. */
 interface SetupNode {
@@ -11,11 +13,6 @@ interface SetupNode {
   /** How it logs in: `mount`, `role` and `role-id` are taken from there where the role does not name them. */
   readonly auth?: NodeAuth | undefined;
 }
-
-/** The policy of a node: it reads and writes its own two entries of a wallet, and nothing else. */
-const nodePolicy = (wallet: string, node: string): string => `quorate-shares-${wallet}-${node}`;
-/** The policy of operators: they carry what nodes have stated from store to store, and reach no share. */
-const operatorPolicy = (wallet: string, node: string): string => `${nodePolicy(wallet, node)}-operator`;
 
 /**
  * Old versions of an entry hold ciphertext whose key is destroyed, or what was stated before: kept, so that a wrong
@@ -35,35 +32,54 @@ export function nodeResources(
   certificate?: string,
 ): readonly Resource[] {
   const { mount } = described;
-  const data = (path: string): string => `${mount}/data/${path}`;
-  const [envelopes, statements] = [envelopesPlace(mount, wallet).path, statementsPlace(mount, wallet).path];
-  const own: readonly PolicyRule[] = [
-    [data(envelopes), 'create', 'read', 'update'],
-    [data(statements), 'create', 'read', 'update'],
-  ];
-  const carried: readonly PolicyRule[] = [[data(statements), 'create', 'read', 'update']];
   return [
     { path: `sys/mounts/${mount}`, data: { type: 'kv', options: { version: '2' } }, kind: 'mount' },
     plain(`${mount}/config`, { cas_required: true, max_versions: VERSIONS, delete_version_after: '0s' }),
-    plain(`sys/policies/acl/${nodePolicy(wallet, node)}`, { policy: policyText(own) }),
-    plain(`sys/policies/acl/${operatorPolicy(wallet, node)}`, { policy: policyText(carried) }),
+    plain(policyPath(nodePolicy(wallet, node)), { policy: nodePolicyText(mount, wallet) }),
+    plain(policyPath(operatorPolicy(wallet, node)), { policy: operatorPolicyText(mount, wallet) }),
     ...roleResources(wallet, node, described, certificate),
   ];
 }
 
-function roleResources(
+/** Returns the role that the setup creates for a node; undefined if the node's role is managed by hand. */
+export function managedRole(
   wallet: string,
   node: string,
-  { role: given, auth, network }: SetupNode,
-  certificate: string | undefined,
-): readonly Resource[] {
+  { role: given, auth }: SetupNode,
+): { readonly role: NodeRoleConfig; readonly mount: string; readonly path: string } | undefined {
   const role: NodeRoleConfig | undefined =
     given ??
     (auth?.method === 'approle'
       ? { 'method': 'approle', 'ttl': '10m', 'secret-id-uses': 1, 'secret-id-ttl': '24h' }
       : undefined);
   const login = nodeLogin(wallet, node, { role, auth });
-  if (role === undefined || login === undefined) return [];
+  if (role === undefined || login === undefined) return undefined;
+  const { mount, role: name } = login;
+  return { role, mount, path: loginPath({ method: role.method, mount, name }) };
+}
+
+/** Checks for the token settings that `roleResources` gives every role. Roles have no field that names their creator. */
+export function hasSetupSettings(role: Members): boolean {
+  const policies = role['token_policies'];
+  return (
+    Array.isArray(policies) &&
+    policies.length === 1 &&
+    role['token_no_default_policy'] === true &&
+    role['token_type'] === 'batch' &&
+    role['token_ttl'] === role['token_max_ttl']
+  );
+}
+
+function roleResources(
+  wallet: string,
+  node: string,
+  described: SetupNode,
+  certificate: string | undefined,
+): readonly Resource[] {
+  const managed = managedRole(wallet, node, described);
+  if (managed === undefined) return [];
+  const { role, mount, path } = managed;
+  const { auth, network } = described;
   if (auth !== undefined && auth.method !== role.method) {
     throw new QuorateError(
       'policy',
@@ -73,8 +89,6 @@ function roleResources(
       },
     );
   }
-  const { mount, role: name } = login;
-  const path = `auth/${mount}/${role.method === 'cert' ? 'certs' : 'role'}/${name}`;
   return [
     {
       path: `sys/auth/${mount}`,

@@ -1,109 +1,177 @@
 import { resolve } from 'node:path';
-import type { Context } from '../../../cli/context.ts';
-import { EXIT, QuorateError } from '../../../core/errors.ts';
-import { readCertificates } from '../../../core/certificates.ts';
-import { applyChanges } from '../../../vault/setup/apply.ts';
-import { type Change, findChanges } from '../../../vault/setup/changes.ts';
-import { nodeResources } from '../../shares/setup.ts';
-import type { Session } from '../../../vault/peer.ts';
-import { agree, changeLines, changesSummary } from '../../../cli/changes.ts';
 import { defineCommand } from '../../../cli/command.ts';
+import type { Context } from '../../../cli/context.ts';
+import { lookForLeftovers, runSetup, type SetupTarget } from '../../../cli/run-setup.ts';
+import { readCertificates } from '../../../core/certificates.ts';
+import { QuorateError } from '../../../core/errors.ts';
+import { type Change, findChange, findChanges } from '../../../vault/setup/changes.ts';
+import { readAuthMounts } from '../../../vault/setup/leftovers.ts';
+import { plain } from '../../../vault/setup/resource.ts';
 import { announceSetup } from '../../../watch/commands/announce.ts';
-import { type OperatorLogin, operatorLogins } from './stores.ts';
+import { nodeResources } from '../../shares/setup.ts';
+import { findLeftovers, groupByNamespace, type NodeLeftovers, type NodeSession } from '../../shares/setup-leftovers.ts';
+import { nodePolicy, policyPath, policyTextWithoutParts } from '../../shares/setup-policies.ts';
+import { issueSecretId, planSecretIds, type SecretIdFile } from '../../shares/setup-secret-ids.ts';
+import { operatorLogins } from './stores.ts';
 import { type DescribedWallet, knownWallet, placeOf, sharedRootLines, walletOptions } from './wallet.ts';
 
-interface Found {
-  readonly node: string;
-  readonly session: Session;
-  readonly changes: readonly Change[];
-}
-
-/** `quorate shares setup WALLET`: makes mounts, policies and logins of the nodes, or tells how the servers differ. */
+/** `quorate shares setup WALLET`: creates the nodes' mounts, policies and roles, or reports how the servers differ. */
 export const command = defineCommand({
   arguments: [{ name: 'WALLET', description: 'a wallet of quorate.yaml' }],
   options: {
     ...walletOptions,
-    node: { value: 'NAME', repeat: true, description: 'only this node; can be repeated' },
-    check: { description: 'only compare; exit 5 if a server differs from the file' },
-    yes: { description: 'make the changes without asking' },
+    'node': { value: 'NAME', repeat: true, description: 'only this node; can be repeated' },
+    'check': { description: 'only compare; exit 5 if a server differs from the file' },
+    'yes': { description: 'make the changes without asking' },
+    'secret-ids': {
+      value: 'DIR',
+      description: 'also issue a secret id for each AppRole node into this folder; existing files are kept',
+    },
   },
   examples: [
     { command: 'quorate shares setup treasury', text: 'shows what would change on each cluster, asks, and applies it' },
     { command: 'quorate shares setup treasury --node north', text: 'only on the cluster of north, by its operators' },
+    {
+      command: 'quorate shares setup treasury --node north --secret-ids .',
+      text: 'also writes the secret id that north logs in with',
+    },
     {
       command: 'quorate shares setup treasury --check',
       text: 'for a nightly job: exit 5 if somebody has changed something',
     },
   ],
   async run(context, values, [name = '']) {
+    const check = values.check === true;
+    const folder = values['secret-ids'];
+    if (check && folder !== undefined) {
+      throw new QuorateError('usage', '--secret-ids cannot be used with --check, which changes nothing', {
+        hint: 'Leave out one of the two options.',
+      });
+    }
     const known = await knownWallet(context, name, values);
-    const nodes = values.node ?? Object.keys(known.config.nodes);
-    for (const node of nodes) placeOf(known, node);
-    const loginAt = operatorLogins(context);
-    const opened: { readonly node: string; readonly at: OperatorLogin }[] = [];
-    for (const node of nodes) opened.push({ node, at: await loginAt(known, node) });
-    const ids = new Map(opened.flatMap(({ node, at }) => (at.clusterId === undefined ? [] : [[node, at.clusterId]])));
+    const nodes = await logInAtNodes(context, known, values.node ?? Object.keys(known.config.nodes));
+    const ids = new Map(nodes.flatMap(({ node, clusterId }) => (clusterId === undefined ? [] : [[node, clusterId]])));
     const shared = known.sharedBy(ids);
     const pins = await unpinned(context, known, ids);
-    const found: Found[] = [];
-    for (const { node, at } of opened) {
-      found.push({ node, session: at.session, changes: await changesOf(context, known, node, at.session) });
-    }
-    const all = found.flatMap(({ changes }) => changes);
-    const differing = all.filter(({ state }) => state !== 'same').length;
-    if (context.output.format === 'table') show(context, found);
-    const report = (applied: boolean): void => {
-      const rows = found.flatMap(({ node, changes }) =>
-        changes.map(({ resource, state, lines }) => ({ node, path: resource.path, state, lines })),
-      );
-      const summary = changesSummary(context, { differing, all: all.length, applied });
-      context.output.result(
-        { wallet: name, changes: rows, applied, clusters: Object.fromEntries(ids), sharedRoot: shared },
-        () => [summary, ...sharedRootLines(shared), ...pins],
-      );
-    };
-    if (values.check === true) {
-      report(false);
-      return differing === 0 ? EXIT.done : EXIT.unverified;
-    }
-    if (differing > 0) {
-      await agree(context, values.yes === true, `Make ${differing} changes?`);
-      for (const { node, session, changes } of found) {
-        const written = changes.filter(({ state }) => state !== 'same').map(({ resource }) => resource.path);
-        await announceSetup(context, session, 'quorate shares setup', written);
-        await applyChanges(session, changes, {
-          signal: context.signal,
-          onDone: ({ resource }) => {
-            context.output.say(`written  ${node}: ${resource.path}`);
-          },
-        });
+    const found = await searchLeftovers(context, name, nodes);
+    const warnings = found.flatMap((one) => one.warnings);
+    const secretIds =
+      folder === undefined ? undefined : await planSecretIds(name, known.config, nodes, resolve(context.cwd, folder));
+    if (secretIds?.length === 0) warnings.push('no secret id is issued: none of the nodes has an AppRole role');
+    const missing = secretIds?.filter(({ exists }) => !exists) ?? [];
+
+    const targets: SetupTarget[] = [];
+    for (const one of nodes) {
+      const { node, session } = one;
+      const { changes, lacksParts } = await compareNode(context, name, one, check);
+      if (lacksParts) {
+        warnings.push(
+          `the policy of ${node} allows no share above 256 KiB: run quorate shares setup ${name} to update it`,
+        );
       }
+      const issued = missing.filter((file) => file.node === node).map(({ rolePath }) => `${rolePath}/secret-id`);
+      targets.push({
+        node,
+        session,
+        changes,
+        leftovers: found.find((leftovers) => leftovers.node === node)?.leftovers ?? [],
+        announce: (paths) => announceSetup(context, session, 'quorate shares setup', [...paths, ...issued]),
+      });
     }
-    report(true);
-    return undefined;
+    for (const warning of warnings) context.output.warn(warning);
+    if (context.output.format === 'table') {
+      for (const { node, file } of missing) context.output.say(`${node}: ${file} (new secret id)`);
+    }
+    return await runSetup(context, {
+      targets,
+      check,
+      yes: values.yes === true,
+      again: missing.length === 0 ? undefined : `Issue a secret id for ${missing.map(({ node }) => node).join(', ')}?`,
+      finish: async () => {
+        for (const one of missing) {
+          await issueSecretId(one, context.signal);
+          context.output.say(`issued   ${one.node}: ${one.file}`);
+        }
+      },
+      details: () => ({
+        keys: {
+          wallet: name,
+          clusters: Object.fromEntries(ids),
+          sharedRoot: shared,
+          ...(warnings.length > 0 && { warnings }),
+          ...(secretIds !== undefined && {
+            secretIds: secretIds.map(({ node, file, exists }) => ({ node, file, state: exists ? 'kept' : 'issued' })),
+          }),
+        },
+        lines: [...(secretIds ?? []).map(describeSecretId), ...sharedRootLines(shared), ...pins],
+      }),
+    });
   },
 });
 
-async function changesOf(
+async function logInAtNodes(
   context: Context,
   known: DescribedWallet,
-  node: string,
-  session: Session,
-): Promise<readonly Change[]> {
-  const described = known.config.nodes[node];
-  if (described === undefined) throw new QuorateError('bug', 'a node without its description');
-  const { role } = described;
-  const folder = (await context.config())?.folder ?? context.cwd;
-  const pem = role?.method === 'cert' ? await readCertificates(resolve(folder, role.certificate)) : undefined;
-  return findChanges(session, nodeResources(known.wallet.name, node, described, pem), context.signal);
+  names: readonly string[],
+): Promise<NodeSession[]> {
+  // Reject a mistyped name before any login asks for a password.
+  for (const node of names) placeOf(known, node);
+  const loginAt = operatorLogins(context);
+  const nodes: NodeSession[] = [];
+  for (const [node, config] of Object.entries(known.config.nodes)) {
+    if (names.includes(node)) nodes.push({ node, config, ...(await loginAt(known, node)) });
+  }
+  return nodes;
 }
 
-function show(context: Context, found: readonly Found[]): void {
-  for (const { node, changes } of found) {
-    const differing = changes.filter(({ state }) => state !== 'same');
-    if (differing.length > 0) context.output.say(context.output.paint.strong(`${node}:`));
-    for (const line of differing.flatMap((one) => changeLines(context, one))) context.output.say(`  ${line}`);
+/** Searches each namespace separately, so that a denial on one cluster does not hide the leftovers of another. */
+async function searchLeftovers(
+  context: Context,
+  wallet: string,
+  nodes: readonly NodeSession[],
+): Promise<NodeLeftovers[]> {
+  const { signal } = context;
+  const wallets = (await context.config())?.wallets ?? {};
+  const searchAt = <T>(node: string, find: () => Promise<readonly T[]>): Promise<readonly T[]> =>
+    lookForLeftovers(context, `roles and policies on the cluster of ${node}`, find);
+  const readable = [];
+  for (const one of nodes) {
+    readable.push(
+      ...(await searchAt(one.node, async () => [{ ...one, mounts: await readAuthMounts(one.session, signal) }])),
+    );
   }
+  const found: NodeLeftovers[] = [];
+  for (const namespace of groupByNamespace(readable)) {
+    found.push(...(await searchAt(namespace.nodes[0].node, () => findLeftovers(wallets, wallet, namespace, signal))));
+  }
+  return found;
+}
+
+/** Compares a node's resources. A check accepts the policy of earlier versions, so that an upgrade fails no nightly job. */
+async function compareNode(
+  context: Context,
+  wallet: string,
+  { node, config, session }: NodeSession,
+  check: boolean,
+): Promise<{ readonly changes: readonly Change[]; readonly lacksParts: boolean }> {
+  const { role, mount } = config;
+  const folder = (await context.config())?.folder ?? context.cwd;
+  const pem = role?.method === 'cert' ? await readCertificates(resolve(folder, role.certificate)) : undefined;
+  const changes = await findChanges(session, nodeResources(wallet, node, config, pem), context.signal);
+  const path = policyPath(nodePolicy(wallet, node));
+  const index = changes.findIndex(({ resource, state }) => resource.path === path && state === 'changed');
+  if (check && index !== -1) {
+    const earlier = plain(path, { policy: policyTextWithoutParts(mount, wallet) });
+    const change = await findChange(session, earlier, context.signal);
+    if (change.state === 'same') return { changes: changes.with(index, change), lacksParts: true };
+  }
+  return { changes, lacksParts: false };
+}
+
+function describeSecretId({ node, file, exists }: SecretIdFile): string {
+  return exists
+    ? `Kept ${file}, which already exists. To issue a new secret id for ${node}, move the file away first.`
+    : `The secret id of ${node} is in ${file}. Keep it on that node only.`;
 }
 
 /** An address may one day belong to another cluster; its id does not. */

@@ -68,6 +68,44 @@ describe('shares setup', () => {
     }
   });
 
+  it('lets a node write, list and delete its parts, and delete nothing else', async () => {
+    const part = { data: { part: 'x' }, options: { cas: 0 } };
+    expect((await asNodeLogin('north', 'POST', 'mpc/data/treasury/parts/1-0', part)).status).toBe(200);
+    expect((await asNodeLogin('north', 'GET', 'mpc/data/treasury/parts/1-0')).status).toBe(200);
+    for (const path of ['parts/', 'parts']) {
+      const { body } = await asNodeLogin('north', 'GET', `mpc/metadata/treasury/${path}?list=true`);
+      expect(at(body, 'data', 'keys'), path).toEqual(['1-0']);
+    }
+    for (const [method, path] of [
+      ['DELETE', 'mpc/metadata/treasury/statements'],
+      ['DELETE', 'mpc/metadata/treasury/parts'],
+      ['DELETE', 'mpc/metadata/payroll/parts/1-0'],
+      ['DELETE', 'mpc/data/treasury/parts/1-0'],
+      ['POST', 'mpc/destroy/treasury/parts/1-0'],
+      ['POST', 'mpc/metadata/treasury/parts/1-0'],
+      ['GET', 'mpc/metadata/treasury/?list=true'],
+    ] as const) {
+      const { status } = await asNodeLogin('north', method, path, method === 'POST' ? { versions: [1] } : undefined);
+      expect(status, `${method} ${path}`).toBe(403);
+    }
+    expect((await asNodeLogin('north', 'DELETE', 'mpc/metadata/treasury/parts/1-0')).status).toBe(204);
+    expect((await asNodeLogin('north', 'GET', 'mpc/metadata/treasury/parts/?list=true')).status).toBe(404);
+  });
+
+  it('accepts the policy of earlier versions in a check, with a notice, and updates it in a setup', async () => {
+    const path = 'sys/policies/acl/quorate-shares-treasury-north';
+    const policy = ['envelopes', 'statements']
+      .map((entry) => `path "mpc/data/treasury/${entry}" {\n  capabilities = ["create", "read", "update"]\n}\n`)
+      .join('');
+    await shared().asRoot('north', 'POST', path, { policy: policy.replace('"read"', '"read", "delete"') });
+    expect((await setup('--check')).status).toBe(5);
+    await shared().asRoot('north', 'POST', path, { policy });
+    const { status, stderr } = await setup('--check');
+    expect([status, stderr]).toEqual([0, expect.stringContaining('256 KiB: run quorate shares setup treasury')]);
+    expect((await setup('--yes')).stderr).toContain(`written  north: ${path}`);
+    expect((await setup('--check')).stderr).not.toContain('256 KiB');
+  });
+
   it('finds what somebody changed, on which node, and repairs it', async () => {
     const policy = 'path "mpc/*" { capabilities = ["read"] }';
     await shared().asRoot('south', 'POST', 'sys/policies/acl/quorate-shares-treasury-south', { policy });
@@ -131,6 +169,7 @@ describe('shares setup', () => {
     await write({ nodes: { south: { role: { method: 'jwt', audience: 'mpc', subject: 'south' } } } });
     expect(errorCode(await setup('--check'))).toBe('policy');
     await write();
+    expect((await setup('--yes')).status).toBe(0);
   });
 
   it('refuses a store of another version that is in the way', async () => {

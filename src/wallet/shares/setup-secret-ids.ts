@@ -1,0 +1,102 @@
+import { lstat } from 'node:fs/promises';
+import { basename, dirname, join } from 'node:path';
+import type { WalletConfig } from '../../config/config.ts';
+import { assertFault, QuorateError } from '../../core/errors.ts';
+import { fileError } from '../../core/files/file-faults.ts';
+import { fillExclusive } from '../../core/files/files.ts';
+import { makeFolder } from '../../core/files/make-folder.ts';
+import type { Session } from '../../vault/peer.ts';
+import type { Members } from '../../vault/responses.ts';
+import { managedRole } from './setup.ts';
+import type { NodeSession } from './setup-leftovers.ts';
+
+/** The file for a node's secret id, and the AppRole that issues it. */
+export interface SecretIdFile {
+  readonly node: string;
+  readonly session: Session;
+  readonly rolePath: string;
+  readonly file: string;
+  readonly exists: boolean;
+}
+
+/**
+ * Chooses a file in `folder` for each selected node with an AppRole role. Nodes whose files have the same name get a
+ * subfolder each. All nodes of the wallet count for that, so a node's file does not depend on the selection.
+ * @throws QuorateError `file-invalid` if the folder cannot be inspected.
+ */
+export async function planSecretIds(
+  wallet: string,
+  { nodes }: WalletConfig,
+  selected: readonly NodeSession[],
+  folder: string,
+): Promise<SecretIdFile[]> {
+  const appRoles = Object.entries(nodes).flatMap(([node, config]) => {
+    const managed = managedRole(wallet, node, config);
+    if (managed?.role.method !== 'approle') return [];
+    const configured = config.auth?.method === 'approle' ? config.auth['secret-id-file'] : undefined;
+    return [{ node, rolePath: managed.path, name: basename(configured ?? `${node}.secret-id`) }];
+  });
+  const files: SecretIdFile[] = [];
+  for (const { node, rolePath, name } of appRoles) {
+    const session = selected.find((one) => one.node === node)?.session;
+    if (session === undefined) continue;
+    // Some file systems ignore case.
+    const collides = appRoles.some((other) => other.node !== node && other.name.toLowerCase() === name.toLowerCase());
+    const file = collides ? join(folder, node, name) : join(folder, name);
+    files.push({ node, session, rolePath, file, exists: await hasEntry(file) });
+  }
+  return files;
+}
+
+/** A dangling link counts too: the secret must not be written to its target. */
+async function hasEntry(path: string): Promise<boolean> {
+  try {
+    await lstat(path);
+    return true;
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException;
+    if (code === 'ENOENT' || code === 'ENOTDIR') return false;
+    throw fileError(path, error);
+  }
+}
+
+/**
+ * Issues a secret id into a new file with mode 0600. The file is created first, so most file errors occur before a secret id
+ * exists; after a later error the secret id is destroyed.
+ * @throws QuorateError as `fillExclusive` and a request do; `lease-unrevoked` if the secret id could not be destroyed.
+ */
+export async function issueSecretId(target: SecretIdFile, signal: AbortSignal): Promise<void> {
+  const { node, session, rolePath, file } = target;
+  if (signal.aborted) throw new QuorateError('cancelled', `cancelled before a secret id was issued for ${node}`);
+  await makeFolder(dirname(file));
+  let accessor: string | undefined;
+  try {
+    await fillExclusive(file, async (handle) => {
+      // Not cancellable: only the reply has the accessor that is needed to destroy the secret id.
+      const data = (await session.write(`${rolePath}/secret-id`, {})) as Members | null;
+      const { secret_id: secretId, secret_id_accessor: issued } = data ?? {};
+      if (typeof issued === 'string') accessor = issued;
+      if (typeof secretId !== 'string') {
+        throw new QuorateError('server-response', `the reply to POST ${rolePath}/secret-id has no secret id`);
+      }
+      await handle.writeFile(secretId);
+    });
+  } catch (error) {
+    if (accessor !== undefined) await destroySecretId(target, accessor);
+    throw error;
+  }
+}
+
+async function destroySecretId({ node, session, rolePath, file }: SecretIdFile, accessor: string): Promise<void> {
+  const path = `${rolePath}/secret-id-accessor/destroy`;
+  try {
+    await session.write(path, { secret_id_accessor: accessor });
+  } catch (error) {
+    assertFault(error);
+    throw new QuorateError(
+      'lease-unrevoked',
+      `${file} could not be written, and the new secret id of ${node} could not be destroyed: ${error.message}`,
+      { hint: `Destroy it on the cluster of ${node}: bao write ${path} secret_id_accessor=${accessor}` },
+    );
+  }
+}
