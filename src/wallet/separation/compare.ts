@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto';
 import { atOnce } from '../../core/at-once.ts';
 import { QuorateError } from '../../core/errors.ts';
 import type { Session } from '../../vault/peer.ts';
@@ -6,7 +7,7 @@ import { textsOf } from './read/reader.ts';
 import { Acl, capabilitiesOf } from './policy/acl.ts';
 import { CAN } from './policy/parse.ts';
 import { isTemplated } from './policy/template.ts';
-import { filledRules, type Probe, rulesFor } from './prove/evaluator.ts';
+import { describeHolder, filledRules, type Probe, rulesFor } from './prove/evaluator.ts';
 import { type Credential, nameOf, namespaceOf, type PolicyKey, type World } from './prove/world.ts';
 import type { Topology } from './topology.ts';
 
@@ -82,7 +83,7 @@ export async function compareWithServer(session: Session, questions: readonly Qu
           world.changed.has(key) ||
           isOfEnterprise(world, key) ||
           (isTemplate(world, key) && (credential.entity ?? credential.isFree) !== undefined);
-        const holder = `${credential.entity?.entity.id ?? 'nobody'}${credential.isFree === true ? '-free' : ''}`;
+        const holder = createHash('sha256').update(describeHolder(credential)).digest('hex').slice(0, 32);
         const who = rendered ? `-${holder}` : '';
         const inner = rendered ? `-${namespaceOf(key).replaceAll('/', '.')}` : '';
         const text = (): string => (rendered ? renderedText(world, key, credential, place) : rawText(world, key));

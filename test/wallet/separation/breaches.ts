@@ -1,6 +1,7 @@
 import { DISGUISES } from './disguises.ts';
 import { HARMS } from './harms.ts';
 import { ENTRY, rule, WALLET } from './made-up.ts';
+import { REMOVALS } from './removals.ts';
 import { give, loose, reading, readingBy, type Seed, shares, takingBy } from './seed.ts';
 
 export const SEEDS: readonly Seed[] = [
@@ -224,4 +225,5 @@ export const SEEDS: readonly Seed[] = [
   }),
   ...DISGUISES,
   ...HARMS,
+  ...REMOVALS,
 ];

@@ -1,6 +1,7 @@
 import { SEEDS } from './breaches.ts';
 import { type MadeUpCluster, ENTRY, rule } from './made-up.ts';
 import { HARMLESS } from './noise.ts';
+import { INEFFECTIVE_REMOVALS } from './removals.ts';
 import { loose, type Place } from './seed.ts';
 
 /** A change of a clean set-up at a place where somebody has nothing yet, who reads the share of another. */
@@ -194,6 +195,13 @@ export const HARMLESS_CHANGES: readonly Change[] = [
       letRead(first, who, next);
       authority(second, who, 'key:own', path);
       certificateRole(second, 'key:other');
+    },
+  })),
+  ...INEFFECTIVE_REMOVALS.map(({ what, plant }): Change => ({
+    what,
+    make([first, second], who, next) {
+      letRead(first, who, next);
+      plant(second, who);
     },
   })),
   ...['entity', 'group'].map((by): Change => ({

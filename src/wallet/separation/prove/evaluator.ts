@@ -2,6 +2,7 @@ import { Acl, passes, type PlacedRule } from '../policy/acl.ts';
 import { CAN } from '../policy/parse.ts';
 import { fillIn, fillInAny, freed, isTemplated } from '../policy/template.ts';
 import { type Logins, roleLogins } from './logins.ts';
+import { locateRole } from './removal/requests.ts';
 import { covers, nameFor, namesFor, type PathKind, pathWith, type RulePath, rulePath } from './paths.ts';
 import {
   type Credential,
@@ -66,7 +67,9 @@ export class Evaluator {
   readonly #world: World;
   readonly #interests = new Map<PolicyKey, readonly Interest[]>();
   readonly #templated = new Set<PolicyKey>();
-  readonly #known = new Map<string, readonly Finding[]>();
+  /** The targets that a policy's templated rules cover, whether these allow anything or not. */
+  readonly #templatedTargets = new Map<PolicyKey, Set<Target>>();
+  readonly #known = new Map<string, Evaluation>();
   readonly #acls = new Map<string, Acl>();
   readonly #speaking = new Set<PolicyKey>();
   readonly #onProbe: ((probe: Probe) => void) | undefined;
@@ -81,6 +84,8 @@ export class Evaluator {
       for (const [index, rule] of rules.entries()) {
         for (const { target, name } of spokenOf(rule, targets, byStart)) {
           this.#speaking.add(key);
+          if (isTemplated(rule.path))
+            this.#templatedTargets.set(key, (this.#templatedTargets.get(key) ?? new Set()).add(target));
           if ((target.bits & rule.bits) !== 0 && target.about?.(name) !== false)
             interests.push({ rule: index, target });
         }
@@ -117,15 +122,43 @@ export class Evaluator {
     return this.#templated.has(key);
   }
 
+  /** Whether the entity's values matter: a templated rule grants something, or may shadow another policy's grant. */
+  usesTemplates({ token, identity }: Credential): boolean {
+    const keys = [...token, ...identity];
+    return keys.some((key) => {
+      if (this.#templated.has(key)) return true;
+      const covered = this.#templatedTargets.get(key);
+      if (covered === undefined) return false;
+      return keys.some((other) => this.#interests.get(other)?.some(({ target }) => covered.has(target)));
+    });
+  }
+
   /** What names a credential: the same for those that allow the same. */
-  readonly keyOf = once(({ namespace, token, identity, entity, isFree }: Credential): string => {
-    const depends = [...token, ...identity].some((key) => this.#templated.has(key));
-    const who = depends ? [entity?.entity.id ?? '', ...(isFree === true ? ['free'] : [])] : [];
-    return [namespace, [...token].sort().join(','), [...identity].sort().join(','), ...who].join(' ');
+  readonly keyOf = once((credential: Credential): string => {
+    const { namespace, token, identity } = credential;
+    const holder = this.usesTemplates(credential) ? describeHolder(credential) : '';
+    return [namespace, [...token].sort().join(','), [...identity].sort().join(','), holder].join(' ');
   });
 
+  /** As `keyOf`, but restricted credentials also differ by origin, which decides how a deny can be removed. */
+  searchKey(credential: Credential): string {
+    const key = this.keyOf(credential);
+    if (!this.isRestricted(credential)) return key;
+    const { entity, role, group } = credential;
+    return [key, entity?.entity.id, role && locateRole(role), group].join(' ');
+  }
+
   findings(credential: Credential): readonly Finding[] {
-    if (!this.leads(credential)) return [];
+    return this.#evaluation(credential).findings;
+  }
+
+  /** Whether a deny, a more specific rule or a parameter constraint overrides one of the credential's grants. */
+  isRestricted(credential: Credential): boolean {
+    return this.#evaluation(credential).isRestricted;
+  }
+
+  #evaluation(credential: Credential): Evaluation {
+    if (!this.leads(credential)) return { findings: [], isRestricted: false };
     const key = this.keyOf(credential);
     const known = this.#known.get(key) ?? this.#evaluate(credential);
     this.#known.set(key, known);
@@ -156,13 +189,31 @@ export class Evaluator {
 
   /** The rule that lets a credential do one of `bits` at a path, where none refuses it. */
   allows(credential: Credential, path: string, bits: number, sudo = false): PlacedRule | undefined {
-    const key = this.keyOf(credential);
-    const acl = this.#acls.get(key) ?? new Acl(this.rulesOf(credential));
-    this.#acls.set(key, acl);
-    const permissions = acl.at(path);
+    const permissions = this.#aclOf(credential).at(path);
     if (permissions === undefined || (permissions.bits & CAN.deny) !== 0) return undefined;
     if (sudo && (permissions.bits & CAN.sudo) === 0) return undefined;
     return permissions.rules.find((rule) => (rule.bits & bits) !== 0);
+  }
+
+  /** As `allows`, for a request that needs one of `parameters`. The second engine checks the answers that allow it. */
+  allowsRequest(
+    credential: Credential,
+    path: string,
+    bits: number,
+    parameters?: readonly string[],
+  ): PlacedRule | undefined {
+    const rule = this.allows(credential, path, bits);
+    const permissions = rule && this.#aclOf(credential).at(path);
+    if (permissions === undefined) return undefined;
+    this.#onProbe?.({ credential, path });
+    return parameters === undefined || passes(permissions, parameters) ? rule : undefined;
+  }
+
+  #aclOf(credential: Credential): Acl {
+    const key = this.keyOf(credential);
+    const acl = this.#acls.get(key) ?? new Acl(this.rulesOf(credential));
+    this.#acls.set(key, acl);
+    return acl;
   }
 
   /** The rules of a credential, filled in for its holder. */
@@ -170,27 +221,34 @@ export class Evaluator {
     return filledRules(this.#world, credential).flatMap(({ rules }) => rules.filter((rule) => rule !== undefined));
   }
 
-  #evaluate(credential: Credential): readonly Finding[] {
+  #evaluate(credential: Credential): Evaluation {
     const filled = filledRules(this.#world, credential);
     const acl = new Acl(filled.flatMap(({ rules }) => rules.filter((rule) => rule !== undefined)));
-    const speaking = new Map<Target, RulePath[]>();
+    const speaking = new Map<Target, Grant[]>();
     for (const { key, rules } of filled) {
       const paths = rules.map((rule) => (rule === undefined ? undefined : pathOf(rule)));
       for (const { rule: index, target } of this.#interests.get(key) ?? []) {
-        const path = paths[index];
+        const [rule, path] = [rules[index], paths[index]];
         // A template speaks of more before it is filled in.
-        if (path === undefined || nameFor(path, target.path) === undefined) continue;
+        if (rule === undefined || path === undefined || nameFor(path, target.path) === undefined) continue;
         const there = speaking.get(target);
-        if (there === undefined) speaking.set(target, [path]);
-        else there.push(path);
+        if (there === undefined) speaking.set(target, [{ rule, path }]);
+        else there.push({ rule, path });
       }
     }
     const all = filled.flatMap(({ rules }) => rules.flatMap((rule) => (rule === undefined ? [] : [pathOf(rule)])));
-    const found = [...speaking].flatMap(([target, those]) =>
-      candidates(those, all, target).flatMap((name) => this.#try(credential, acl, target, name) ?? []),
-    );
+    const findings: Finding[] = [];
+    let isRestricted = false;
+    for (const [target, grants] of speaking) {
+      for (const name of candidates(grants, all, target)) {
+        isRestricted ||= isOverridden(acl, grants, pathWith(target.path, name));
+        const finding = this.#try(credential, acl, target, name);
+        if (finding !== undefined) findings.push(finding);
+      }
+    }
     // What reaches a share at once comes first.
-    return found.sort((a, b) => Number(b.effect.kind === 'node') - Number(a.effect.kind === 'node'));
+    findings.sort((a, b) => Number(b.effect.kind === 'node') - Number(a.effect.kind === 'node'));
+    return { findings, isRestricted };
   }
 
   #try(credential: Credential, acl: Acl, target: Target, name: string): Finding | undefined {
@@ -209,14 +267,40 @@ export class Evaluator {
   }
 }
 
+interface Evaluation {
+  readonly findings: readonly Finding[];
+  readonly isRestricted: boolean;
+}
+
+/** A rule that allows a target's requests. */
+interface Grant {
+  readonly rule: PlacedRule;
+  readonly path: RulePath;
+}
+
+function isOverridden(acl: Acl, grants: readonly Grant[], path: string): boolean {
+  const covering = grants.filter((grant) => covers(grant.path, path));
+  const permissions = covering.length === 0 ? undefined : acl.at(path);
+  if (permissions === undefined) return false;
+  const { rules, allowed, denied, required } = permissions;
+  const hasConstraints = allowed !== undefined || denied !== undefined || required.length > 0;
+  return (hasConstraints && rules.length > 1) || covering.some(({ rule }) => !rules.includes(rule));
+}
+
+/** Identifies the values that a credential's templates are filled in with. */
+export function describeHolder({ entity, isFree }: Credential): string {
+  const { id = 'nobody', groups = [], aliases = [] } = entity?.template ?? {};
+  return [id, ...[...groups, ...aliases].map((one) => one.id), ...(isFree === true ? ['free'] : [])].join(',');
+}
+
 /** The names by which rules treat a target in different ways, and each that is there and that one of `those` allows. */
 function candidates(
-  those: readonly RulePath[],
+  those: readonly Grant[],
   all: readonly RulePath[],
   { path, names = [] }: Target,
 ): readonly string[] {
   if (path.open < 0) return [''];
-  const there = names.filter((name) => those.some((rule) => covers(rule, pathWith(path, name))));
+  const there = names.filter((name) => those.some((grant) => covers(grant.path, pathWith(path, name))));
   return [...new Set([...namesFor(all, path), ...there])];
 }
 

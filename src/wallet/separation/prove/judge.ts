@@ -2,7 +2,8 @@ import { defined } from '../../../core/defined.ts';
 import type { TopologyWallet } from '../topology.ts';
 import type { Breach, Change, Row, ShownStep, ShownWay } from './findings.ts';
 import type { People, Person, Reaching } from './people.ts';
-import type { Step, Way } from './reach.ts';
+import type { Way } from './reach.ts';
+import type { Step } from './trail.ts';
 import { ruleKey } from './world.ts';
 import type { Power } from './targets.ts';
 

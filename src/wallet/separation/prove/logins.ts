@@ -18,7 +18,7 @@ interface Judge {
   matters(key: PolicyKey): boolean;
   dependsOnHolder(key: PolicyKey): boolean;
   speaking(keys: readonly PolicyKey[]): readonly PolicyKey[];
-  keyOf(credential: Credential): string;
+  searchKey(credential: Credential): string;
 }
 
 /** What a login by a role gives, by who they are. */
@@ -33,8 +33,8 @@ export function roleLogins(world: World, judge: Judge, role: PlacedRole): Logins
   const { namespace, accessor } = role;
   const token = rolePolicies(world, role);
   const depends = token.some((key) => judge.dependsOnHolder(key));
-  const as = (entity: KnownEntity): Credential => ({ namespace, token, identity: entity.policies, entity });
-  const stranger: Credential = { namespace, token, identity: [], ...(depends ? { entity: newcomer(role) } : {}) };
+  const as = (entity: KnownEntity): Credential => ({ namespace, token, identity: entity.policies, entity, role });
+  const stranger: Credential = { namespace, token, identity: [], role, ...(depends ? { entity: newcomer(role) } : {}) };
   const name = loginName(role);
   if (name !== undefined) {
     // Whoever logs in is always this one, and keeps what their entity is denied.
@@ -50,7 +50,7 @@ export function roleLogins(world: World, judge: Judge, role: PlacedRole): Logins
 }
 
 /** The entity that the server makes at a first login, as far as it can be foretold. Facts: the login paths of OpenBao 2.7. */
-function newcomer(role: PlacedRole): KnownEntity {
+export function newcomer(role: PlacedRole): KnownEntity {
   const id = `new-${createHash('sha256').update([role.namespace, role.mount, role.kind, role.name].join(' ')).digest('hex').slice(0, 16)}`;
   const name = loginName(role);
   const isUser = role.type === 'userpass';
@@ -76,18 +76,16 @@ function newcomer(role: PlacedRole): KnownEntity {
   };
 }
 
+/** The auth method's own groups that a directory's user is assigned to on the server. */
+export function listDirectoryGroups(world: World, role: PlacedRole): readonly PlacedRole[] {
+  if (role.groups.length === 0) return [];
+  return world.rolesAt(role.accessor).filter(({ kind, name }) => kind === 'group' && role.groups.includes(name));
+}
+
 function rolePolicies(world: World, role: PlacedRole): readonly PolicyKey[] {
-  // A user of a directory has what the groups have that this server puts it in.
-  const groups =
-    role.groups.length === 0
-      ? []
-      : world.roles.filter(
-          ({ kind, mount, namespace, name }) =>
-            kind === 'group' && mount === role.mount && namespace === role.namespace && role.groups.includes(name),
-        );
   const names = [
     ...role.policies,
-    ...groups.flatMap(({ policies }) => policies),
+    ...listDirectoryGroups(world, role).flatMap(({ policies }) => policies),
     ...(role.noDefault ? [] : ['default']),
   ];
   return [...new Set(keysOf(role.namespace, names))].sort();
@@ -114,13 +112,14 @@ export function entityLogins(
       // What a role gives to everybody is said of the role, and of those who are known to have used it.
       const isUsed = metadata['role'] === role.name;
       if (!isUsed && !matters && !token.some((key) => judge.dependsOnHolder(key))) continue;
-      const credential = { namespace: role.namespace, token, identity: policies, entity: known };
-      found.set(judge.keyOf(credential), credential);
+      const credential = { namespace: role.namespace, token, identity: policies, entity: known, role };
+      found.set(judge.searchKey(credential), credential);
     }
     // Who else gets in there is not known to be nobody.
     if (!matters || CLOSED.has(world.mountType(accessor)) || found.size > 0) continue;
     const isListed = world.rolesAt(accessor).some((role) => same(loginName(role) ?? '', name));
-    if (!isListed) for (const credential of entityCredentials(known)) found.set(judge.keyOf(credential), credential);
+    if (!isListed)
+      for (const credential of entityCredentials(known)) found.set(judge.searchKey(credential), credential);
   }
   return [...found.values()];
 }
@@ -182,9 +181,14 @@ export function tokenRoleCredentials(world: World, role: PlacedRole, maker: Cred
   const owner = rules.orphan ? {} : defined({ entity: maker.entity });
   const identity = rules.orphan ? [] : maker.identity;
   const others = impersonated(world, rules.aliases, role);
+  // The server creates an entity, without policies or groups, for an allowed alias that does not exist yet.
+  const hasUnusedAlias = rules.aliases.some(
+    (name) => name.includes('*') || world.entitiesNamed(role.accessor, name).length === 0,
+  );
   // Each policy alone: what another one denies can be left out.
   return tokenRolePolicies(world, role, maker).flatMap((key): readonly Credential[] => [
     { namespace, token: [key], identity, ...owner },
+    ...(hasUnusedAlias ? [{ namespace, token: [key], identity: [] }] : []),
     ...others.map((entity) => ({ namespace, token: [key], identity: entity.policies, entity })),
   ]);
 }

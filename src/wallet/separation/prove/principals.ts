@@ -170,7 +170,7 @@ function groups(world: World): readonly Principal[] {
         cluster: world.export.cluster,
         kind: 'group',
         name: `${namespace}group ${group.name} (external)`,
-        credentials: [{ namespace, token: keysOf(namespace, ['default']), identity }],
+        credentials: [{ namespace, token: keysOf(namespace, ['default']), identity, group: group.id }],
         whom: whomOfGroup(world, group.alias.mountAccessor),
         narrow: `give the policies of group ${group.name} to named people`,
       },

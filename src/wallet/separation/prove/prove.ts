@@ -8,6 +8,7 @@ import { judge, rowOf } from './judge.ts';
 import { People, type Person, type Reaching } from './people.ts';
 import { principalsOf, sudoPaths } from './principals.ts';
 import { Reach, type Way } from './reach.ts';
+import { indexEditors } from './removal/editors.ts';
 import { targetsOf } from './targets.ts';
 import { whomOfEntity, whomOfNames } from './who.ts';
 import { World } from './world.ts';
@@ -48,14 +49,17 @@ export function prove(topology: Topology, exports: readonly SeparationExport[], 
     );
     // Many can do the same: what that leads to is followed once.
     const followed = new Map<string, readonly Way[]>();
-    for (const principal of principalsOf(world, evaluator, topology)) {
-      if (after?.cluster === cluster && after.principal === principal.name) continue;
+    const principals = principalsOf(world, evaluator, topology).filter(
+      ({ name }) => after?.cluster !== cluster || after.principal !== name,
+    );
+    const findEditors = indexEditors(principals, evaluator);
+    for (const principal of principals) {
       const credentials = principal.credentials.filter((one) => evaluator.leads(one));
-      const key = credentials
-        .map((one) => evaluator.keyOf(one))
-        .sort()
-        .join('|');
-      const ways = followed.get(key) ?? new Reach(world, evaluator, topology).from(credentials);
+      const editors = findEditors(principal);
+      const key = [credentials.map((one) => evaluator.searchKey(one)), editors.map((one) => evaluator.keyOf(one))]
+        .map((keys) => keys.sort().join('|'))
+        .join('\n');
+      const ways = followed.get(key) ?? new Reach(world, evaluator, topology).from(credentials, editors);
       followed.set(key, ways);
       all.push({ principal, ways });
     }

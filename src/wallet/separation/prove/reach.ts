@@ -5,6 +5,8 @@ import { type Effect, isTrusted, type Power } from './targets.ts';
 import type { Evaluator, Finding } from './evaluator.ts';
 import { allowsPolicy, entityCredentials, hasLists, tokenRoleCredentials } from './logins.ts';
 import { pathKind, pathWith, shownPath } from './paths.ts';
+import { Removals } from './removal/removals.ts';
+import { joinTrails, type Open, type Step } from './trail.ts';
 import {
   type Credential,
   nameOf,
@@ -35,9 +37,7 @@ export class Reach {
   readonly #seen = new Set<string>();
   readonly #queue: Open[] = [];
   readonly #visited: Open[] = [];
-  /** Policies that can be deleted, and what is left of credentials without some. */
-  readonly #removable = new Map<PolicyKey, readonly Step[]>();
-  readonly #stripped = new WeakSet<Credential>();
+  readonly #removals: Removals;
   /** What takes two credentials: asked of each that there is, and of each that comes. */
   readonly #pending = new Map<string, (other: Open) => void>();
   /** Namespaces in which any policy can be had, and those in which everything can. */
@@ -54,6 +54,9 @@ export class Reach {
   constructor(world: World, evaluator: Evaluator, { wallets }: Topology) {
     this.#world = world;
     this.#evaluator = evaluator;
+    this.#removals = new Removals(world, evaluator, ({ credential, trail }) => {
+      this.#push(credential, trail);
+    });
     this.#nodes = wallets.flatMap(({ name: wallet, nodes }) =>
       nodes
         .filter(({ cluster }) => cluster === world.export.cluster)
@@ -61,8 +64,12 @@ export class Reach {
     );
   }
 
-  /** The ways to every share, the shortest found first. */
-  from(credentials: readonly Credential[]): readonly Way[] {
+  /**
+   * The ways to every share, the shortest found first.
+   * @param editors the same person's other credentials, which can remove a deny from these.
+   */
+  from(credentials: readonly Credential[], editors: readonly Credential[] = []): readonly Way[] {
+    for (const credential of editors) this.#removals.addEditor({ credential, trail: [] });
     for (const credential of credentials) this.#push(credential, []);
     for (let next = this.#queue.shift(); next !== undefined; next = this.#queue.shift()) {
       this.#visit(next);
@@ -78,7 +85,7 @@ export class Reach {
 
   #push(credential: Credential, trail: readonly Step[]): void {
     if (!this.#evaluator.leads(credential)) return;
-    const key = this.#evaluator.keyOf(credential);
+    const key = this.#evaluator.searchKey(credential);
     if (this.#seen.has(key)) return;
     this.#seen.add(key);
     this.#queue.push({ credential, trail });
@@ -88,7 +95,7 @@ export class Reach {
     const { credential, trail } = open;
     this.#visited.push(open);
     for (const meet of this.#pending.values()) meet(open);
-    this.#strip(open);
+    this.#removals.add(open);
     for (const key of [...credential.token, ...credential.identity]) {
       if (nameOf(key) === 'root') this.#becomeAdmin(namespaceOf(key), [...trail, { text: 'is root' }]);
     }
@@ -117,8 +124,8 @@ export class Reach {
       case 'writes':
         this.#write(policyKey(effect.namespace, effect.name), step(`writes ${shownPath(path)}`));
         break;
-      case 'removes':
-        this.#remove(policyKey(effect.namespace, effect.name), step(`deletes ${path}`));
+      case 'edits':
+        // `Removals` has taken note of the credential.
         break;
       case 'login':
         this.#logIn(effect.role, step(`logs in as ${effect.role.name} with ${path}`));
@@ -214,25 +221,6 @@ export class Reach {
     else this.#written.set(key, trail);
   }
 
-  #remove(key: PolicyKey, trail: readonly Step[]): void {
-    if (this.#removable.has(key)) return;
-    this.#removable.set(key, trail);
-    for (const open of [...this.#visited]) {
-      if (open.credential.token.includes(key) || open.credential.identity.includes(key)) this.#strip(open);
-    }
-  }
-
-  #strip({ credential, trail }: Open): void {
-    if (this.#stripped.has(credential)) return;
-    for (const { left, gone } of rests(this.#world, credential, this.#removable)) {
-      this.#stripped.add(left);
-      this.#push(
-        left,
-        gone.reduce((all, key) => joined(this.#removable.get(key) ?? [], all), trail),
-      );
-    }
-  }
-
   /** Asks each credential that there is, and each that comes; once for all that is called the same. */
   #meet(name: string, meet: (other: Open) => void): void {
     if (this.#pending.has(name)) return;
@@ -270,7 +258,7 @@ export class Reach {
     }
     for (const { group, namespace } of this.#world.groups) {
       if (namespace !== effect.namespace || (effect.group !== undefined && effect.group !== group.id)) continue;
-      this.#push({ namespace, token: [], identity: this.#world.groupPolicies(group.id) }, trail);
+      this.#push({ namespace, token: [], identity: this.#world.groupPolicies(group.id), group: group.id }, trail);
     }
   }
 
@@ -283,9 +271,9 @@ export class Reach {
   ): void {
     if (sudo) this.#takePolicies(namespace, trail);
     if (namespace !== credential.namespace) return;
-    // An orphan belongs to nobody, so that what its maker is denied as somebody does not hold for it.
-    const { entity: _, ...nobody } = { ...credential, identity: [] };
-    const base = orphan ? nobody : credential;
+    // An orphan has no entity, so the denies of its creator's entity and groups do not apply to it.
+    const { role: _, ...child } = credential;
+    const base = orphan ? { namespace, identity: [] } : child;
     for (const key of credential.token) this.#push({ ...base, token: [key] }, trail);
   }
 
@@ -298,25 +286,11 @@ export class Reach {
         if (!node.namespace.startsWith(namespace)) continue;
         for (const { power, rule } of rulesAnywhere(rules, ['data', node.wallet, 'envelopes'])) {
           const last = { text: `${WORDS[power]} ${rule.namespace}${rule.path}`, rule };
-          this.#reach(node, power, [...joined(trail, reader.trail), last]);
+          this.#reach(node, power, [...joinTrails(trail, reader.trail), last]);
         }
       }
     });
   }
-}
-
-/** One link of the chain that leads to a share. */
-export interface Step {
-  /** `writes sys/policies/acl/node-1`. */
-  readonly text: string;
-  /** The rule that allows it; none for what a root token may. */
-  readonly rule?: PlacedRule;
-}
-
-/** A credential, and how it is come by. */
-interface Open {
-  readonly credential: Credential;
-  readonly trail: readonly Step[];
 }
 
 const SET = CAN.create | CAN.update;
@@ -340,7 +314,7 @@ function tokenRoleBy(
       if (used === undefined || made === undefined) continue;
       const text = `writes ${shownPath(roles + name)}`;
       const last = { text: `creates tokens with ${shownPath(create + name)}`, rule: used };
-      return [...joined([...maker.trail, { text, rule: made }], user.trail), last];
+      return [...joinTrails([...maker.trail, { text, rule: made }], user.trail), last];
     }
     return undefined;
   };
@@ -354,7 +328,12 @@ function newLoginBy(
   maker: Open,
 ): (user: Open) => readonly Step[] | undefined {
   const mounts = `${namespace}sys/auth/`;
-  const there = world.namespace(namespace)?.auth ?? [];
+  // An auth method that can be disabled can be replaced by one of another type.
+  const there = (world.namespace(namespace)?.auth ?? []).filter(
+    ({ path, type }) =>
+      type === 'token' ||
+      evaluator.allows(maker.credential, mounts + path.slice(0, -1), CAN.delete, true) === undefined,
+  );
   const own = evaluator.names(maker.credential, pathKind(`${mounts}{...}`));
   return (user) => {
     const below = evaluator.names(user.credential, pathKind(`${namespace}auth/{...}`)).flatMap(startsOf);
@@ -364,7 +343,7 @@ function newLoginBy(
       const used = made && writesLogin(evaluator, user.credential, `${namespace}auth/${mount}`);
       if (made === undefined || used === undefined) continue;
       const text = `enables an auth method with ${shownPath(mounts + mount)}`;
-      return [...joined([...maker.trail, { text, rule: made }], user.trail), used];
+      return [...joinTrails([...maker.trail, { text, rule: made }], user.trail), used];
     }
     return undefined;
   };
@@ -379,12 +358,6 @@ function writesLogin(evaluator: Evaluator, credential: Credential, mount: string
     }
   }
   return undefined;
-}
-
-/** One chain after the other; what both begin with, once. */
-function joined(one: readonly Step[], other: readonly Step[]): readonly Step[] {
-  const same = other.findIndex((step, index) => step !== one[index]);
-  return same < 0 ? one : [...one, ...other.slice(same)];
 }
 
 /** `a` and `a/b` of `a/b/role/x`: where something can be mounted, so that there is more below. */
@@ -416,28 +389,4 @@ function endsIn(rule: PlacedRule, end: readonly string[]): boolean {
   if (rule.path.endsWith('*')) return true;
   const last = parts.slice(-end.length);
   return parts.length > end.length && last.every((part, index) => part === '+' || part === end[index]);
-}
-
-/** What is left of a credential, and the policies that are deleted for it. */
-interface Rest {
-  readonly left: Credential;
-  readonly gone: readonly PolicyKey[];
-}
-
-/**
- * What is left of a credential where some of its policies are deleted, so that it may be allowed more: without each
- * alone, and with no more of them than a request can need. That is one policy, or one that allows it and one that gives
- * it sudo: all sets would be too many.
- */
-function rests(world: World, credential: Credential, removable: ReadonlyMap<PolicyKey, unknown>): readonly Rest[] {
-  const held = [...new Set([...credential.token, ...credential.identity])].filter((key) => removable.has(key));
-  const isSudo = (key: PolicyKey): boolean =>
-    world.policies.get(key)?.rules.some(({ bits }) => (bits & CAN.sudo) !== 0) === true;
-  const each = held.map((key) => [key]);
-  const needed = [[], ...each, ...held.filter(isSudo).flatMap((sudo) => held.map((key) => [sudo, key]))];
-  const sets = held.length < 2 ? each : [...each, ...needed.map((kept) => held.filter((key) => !kept.includes(key)))];
-  return sets.map((gone) => {
-    const rest = (keys: readonly PolicyKey[]): readonly PolicyKey[] => keys.filter((key) => !gone.includes(key));
-    return { left: { ...credential, token: rest(credential.token), identity: rest(credential.identity) }, gone };
-  });
 }

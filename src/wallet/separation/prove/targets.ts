@@ -2,6 +2,8 @@ import type { NodeRef, Topology, TopologyNode } from '../topology.ts';
 import { CAN } from '../policy/parse.ts';
 import { type ExportedMount, isOld } from '../model.ts';
 import { ANY_NAME, type PathKind, pathKind } from './paths.ts';
+import { ALIAS_PATHS, listRequestPatterns } from './removal/requests.ts';
+import { policySpellings } from './spellings.ts';
 import { nameOf, namespaceOf, type PlacedRole, type World } from './world.ts';
 
 export type Power = 'read' | 'overwrite' | 'destroy';
@@ -17,8 +19,8 @@ export type Effect =
   | { readonly kind: 'policies'; readonly namespace: string }
   /** Writes the text of a policy. */
   | { readonly kind: 'writes'; readonly namespace: string; readonly name: string }
-  /** Takes a policy away, and with it what it denies. */
-  | { readonly kind: 'removes'; readonly namespace: string; readonly name: string }
+  /** Edits policies, identities or roles, which may detach a deny: see `Removals`. */
+  | { readonly kind: 'edits' }
   | { readonly kind: 'login'; readonly role: PlacedRole }
   | { readonly kind: 'mount'; readonly accessor: string }
   /** Has certificates made by these authorities; by ones that are not known where there are none. */
@@ -52,8 +54,6 @@ export interface Target {
   readonly effect: (name: string) => Effect | undefined;
 }
 
-/** The paths of entities' aliases: today's, and two older ones that do the same. */
-const ALIASES = ['entity-alias', 'alias', 'persona'];
 const ALL: readonly Power[] = ['read', 'overwrite', 'destroy'];
 /** No login and no API changes these (OpenBao 2.7). */
 const FIXED = new Set(['root', 'response-wrapping', 'control-group']);
@@ -169,10 +169,9 @@ function namespaceTargets(world: World, namespace: string): readonly Target[] {
   // Somebody can hold one that is not there: whoever writes it gives it to them.
   const heldNames = [...world.held].filter((key) => namespaceOf(key) === namespace).map(nameOf);
   const writes = (name: string): Effect | undefined =>
-    FIXED.has(name) ? undefined : { kind: 'writes', namespace, name };
+    FIXED.has(name.toLowerCase()) ? undefined : { kind: 'writes', namespace, name };
   // Of the ways to write a policy, this one wants it to be there.
   const patches = (name: string): Effect | undefined => (policyNames.includes(name) ? writes(name) : undefined);
-  const removes = (name: string): Effect => ({ kind: 'removes', namespace, name });
   const policies = (): Effect => ({ kind: 'policies', namespace });
   const groups = (): Effect => ({ kind: 'groups', namespace });
   const entities = (): Effect => ({ kind: 'entities', namespace });
@@ -183,16 +182,18 @@ function namespaceTargets(world: World, namespace: string): readonly Target[] {
     }),
   );
   return [
-    ...['sys/policies/acl/{...}', 'sys/policy/{...}'].flatMap((path): readonly Target[] => [
-      {
-        path: at(path),
-        bits: SET,
-        parameters: ['policy', 'rules'],
-        names: [...new Set([...policyNames, ...heldNames])],
-        effect: writes,
-      },
-      { path: at(path), bits: CAN.delete, names: policyNames, effect: removes },
-    ]),
+    ...['sys/policies/acl/{...}', 'sys/policy/{...}'].map((path): Target => ({
+      path: at(path),
+      bits: SET,
+      parameters: ['policy', 'rules'],
+      names: [...new Set([...policyNames, ...heldNames])].flatMap((name) =>
+        policySpellings(name, world.export.flavour),
+      ),
+      effect: writes,
+    })),
+    ...listRequestPatterns(own.auth.filter(({ type }) => type !== 'token').map(({ path }) => path)).map(
+      ({ path, bits }): Target => ({ path: at(path), bits, effect: () => ({ kind: 'edits' }) }),
+    ),
     // OpenBao from 2.6.1 on; the old path answers 405.
     {
       path: at('sys/policies/acl/{...}'),
@@ -211,7 +212,7 @@ function namespaceTargets(world: World, namespace: string): readonly Target[] {
       bits: SET,
       effect: groups,
     })),
-    ...ALIASES.flatMap((path) => [path, `${path}/id/{}`]).map((path): Target => ({
+    ...ALIAS_PATHS.flatMap((path) => [path, `${path}/id/{}`]).map((path): Target => ({
       path: at(`identity/${path}`),
       bits: SET,
       effect: entities,

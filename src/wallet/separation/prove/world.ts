@@ -68,6 +68,8 @@ export class World {
   readonly #openRolesAt: ReadonlyMap<string, readonly PlacedRole[]>;
   /** Ids of the groups in which a group is a member. */
   readonly #parents = new Map<string, string[]>();
+  /** Ids of the groups that list an entity as a member. */
+  readonly #memberships = new Map<string, string[]>();
   readonly #groupsById = new Map<string, { readonly group: ExportedGroup; readonly namespace: string }>();
 
   /** Policies that are not as the export has them, for a change is tried. */
@@ -145,6 +147,14 @@ export class World {
     return this.#upwards([id]).flatMap(({ group, namespace }) => keysOf(namespace, group.policies));
   }
 
+  directGroups(entityId: string): World['groups'] {
+    return (this.#memberships.get(entityId) ?? []).flatMap((id) => this.#groupsById.get(id) ?? []);
+  }
+
+  parentGroups(groupId: string): World['groups'] {
+    return (this.#parents.get(groupId) ?? []).flatMap((id) => this.#groupsById.get(id) ?? []);
+  }
+
   #readPolicies({ path, policies }: ExportedNamespace, now: number, without: string | undefined): void {
     for (const { name, text, slashes, wildcards } of policies) {
       const key = policyKey(path, name);
@@ -163,11 +173,10 @@ export class World {
   }
 
   #readEntities(namespaces: readonly ExportedNamespace[]): void {
-    const memberships = new Map<string, string[]>();
-    for (const { group } of this.groups) for (const id of group.entities) append(memberships, id, group.id);
+    for (const { group } of this.groups) for (const id of group.entities) append(this.#memberships, id, group.id);
     for (const { path, entities } of namespaces) {
       for (const entity of entities) {
-        const groups = this.#upwards(memberships.get(entity.id) ?? []);
+        const groups = this.#upwards(this.#memberships.get(entity.id) ?? []);
         const policies = [
           ...keysOf(path, entity.policies),
           ...groups.flatMap(({ group, namespace }) => keysOf(namespace, group.policies)),
@@ -237,6 +246,10 @@ export interface Credential {
   readonly token: readonly PolicyKey[];
   readonly identity: readonly PolicyKey[];
   readonly entity?: KnownEntity;
+  /** The role by which the holder can log in again; none for a bare token. */
+  readonly role?: PlacedRole;
+  /** The id of the group that provides the identity policies, for a member without a known entity. */
+  readonly group?: string;
   /** It gives its entity whatever name and metadata it likes. */
   readonly isFree?: true;
 }

@@ -80,3 +80,12 @@ it('names a rule with a template as it is written', () => {
   });
   expect(fixes).toEqual([expect.stringContaining(`remove \`${path}\` from policy team on eu`)]);
 });
+
+it('advises to remove the permission that can delete a deny, not the grant', () => {
+  const fixes = advised((eu, us) => {
+    eu.person('kim', ['reader']);
+    const staff = us.policy('staff', rule('mpc/*', 'read') + rule('identity/group/name/*', 'delete'));
+    us.group('fenced', [us.policy('no-shares', rule(SHARE, 'deny'))], [us.person('kim', [staff])]);
+  });
+  expect(fixes).toEqual([expect.stringContaining('remove `identity/group/name/*` from policy staff on us')]);
+});

@@ -1,0 +1,29 @@
+import type { Evaluator } from '../evaluator.ts';
+import type { Principal } from '../principals.ts';
+import type { Credential } from '../world.ts';
+
+/**
+ * Indexes one cluster's principals by name and entity, because a person can remove a deny from one login with another.
+ * @returns a function that lists the credentials of a principal's other logins that can edit policies, identities or roles.
+ */
+export function indexEditors(
+  principals: readonly Principal[],
+  evaluator: Evaluator,
+): (principal: Principal) => readonly Credential[] {
+  const listNames = ({ whom, credentials }: Principal): readonly string[] => [
+    ...(whom.names ?? []),
+    ...credentials.flatMap(({ entity }) => entity?.entity.id ?? []),
+  ];
+  const editors = principals.flatMap((principal) =>
+    principal.credentials
+      .filter((credential) => evaluator.findings(credential).some(({ effect }) => effect.kind === 'edits'))
+      .flatMap((credential) => listNames(principal).map((name) => ({ name, principal, credential }))),
+  );
+  const byName = Map.groupBy(editors, ({ name }) => name);
+  return (principal) => {
+    const others = listNames(principal)
+      .flatMap((name) => byName.get(name) ?? [])
+      .filter((editor) => editor.principal !== principal);
+    return [...new Map(others.map(({ credential }) => [evaluator.keyOf(credential), credential])).values()];
+  };
+}
