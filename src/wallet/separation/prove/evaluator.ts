@@ -70,6 +70,8 @@ export class Evaluator {
   /** The targets that a policy's templated rules cover, whether these allow anything or not. */
   readonly #templatedTargets = new Map<PolicyKey, Set<Target>>();
   readonly #known = new Map<string, Evaluation>();
+  /** Weak, because a search creates many short-lived credentials. */
+  readonly #keys = new WeakMap<Credential, string>();
   readonly #acls = new Map<string, Acl>();
   readonly #speaking = new Set<PolicyKey>();
   readonly #onProbe: ((probe: Probe) => void) | undefined;
@@ -134,11 +136,15 @@ export class Evaluator {
   }
 
   /** What names a credential: the same for those that allow the same. */
-  readonly keyOf = once((credential: Credential): string => {
+  keyOf(credential: Credential): string {
+    const known = this.#keys.get(credential);
+    if (known !== undefined) return known;
     const { namespace, token, identity } = credential;
     const holder = this.usesTemplates(credential) ? describeHolder(credential) : '';
-    return [namespace, [...token].sort().join(','), [...identity].sort().join(','), holder].join(' ');
-  });
+    const key = [namespace, [...token].sort().join(','), [...identity].sort().join(','), holder].join(' ');
+    this.#keys.set(credential, key);
+    return key;
+  }
 
   /** As `keyOf`, but restricted credentials also differ by origin, which decides how a deny can be removed. */
   searchKey(credential: Credential): string {
@@ -150,6 +156,10 @@ export class Evaluator {
 
   findings(credential: Credential): readonly Finding[] {
     return this.#evaluation(credential).findings;
+  }
+
+  isEditor(credential: Credential): boolean {
+    return this.findings(credential).some(({ effect }) => effect.kind === 'edits');
   }
 
   /** Whether a deny, a more specific rule or a parameter constraint overrides one of the credential's grants. */

@@ -54,9 +54,7 @@ export class Reach {
   constructor(world: World, evaluator: Evaluator, { wallets }: Topology) {
     this.#world = world;
     this.#evaluator = evaluator;
-    this.#removals = new Removals(world, evaluator, ({ credential, trail }) => {
-      this.#push(credential, trail);
-    });
+    this.#removals = new Removals(world, evaluator);
     this.#nodes = wallets.flatMap(({ name: wallet, nodes }) =>
       nodes
         .filter(({ cluster }) => cluster === world.export.cluster)
@@ -71,9 +69,12 @@ export class Reach {
   from(credentials: readonly Credential[], editors: readonly Credential[] = []): readonly Way[] {
     for (const credential of editors) this.#removals.addEditor({ credential, trail: [] });
     for (const credential of credentials) this.#push(credential, []);
-    for (let next = this.#queue.shift(); next !== undefined; next = this.#queue.shift()) {
-      this.#visit(next);
-      if (this.#complete) break;
+    while (this.#queue.length > 0) {
+      for (const next of this.#queue.splice(0)) {
+        this.#visit(next);
+        if (this.#complete) return [...this.#ways.values()];
+      }
+      for (const { credential, trail } of this.#removals.reduce()) this.#push(credential, trail);
     }
     return [...this.#ways.values()];
   }

@@ -16,7 +16,7 @@ export function indexEditors(
   ];
   const editors = principals.flatMap((principal) =>
     principal.credentials
-      .filter((credential) => evaluator.findings(credential).some(({ effect }) => effect.kind === 'edits'))
+      .filter((credential) => evaluator.isEditor(credential))
       .flatMap((credential) => listNames(principal).map((name) => ({ name, principal, credential }))),
   );
   const byName = Map.groupBy(editors, ({ name }) => name);

@@ -1,100 +1,141 @@
+import { passes } from '../../policy/acl.ts';
 import { CAN } from '../../policy/parse.ts';
+import { fillInAny } from '../../policy/template.ts';
 import type { Evaluator } from '../evaluator.ts';
-import { pathKind, pathWith, shownPath } from '../paths.ts';
+import { nameFor, pathKind, pathWith, rulePath, shownPath } from '../paths.ts';
 import { joinTrails, type Open, type Step } from '../trail.ts';
 import type { Credential, World } from '../world.ts';
 import { listRemainders } from './remainders.ts';
-import type { Link } from './requests.ts';
+import type { Link, RemovalRequest } from './requests.ts';
 import { listRoutes, type Route } from './routes.ts';
 
+/** Editors with the same policies, which differ only in the values of their templates. */
+interface EditorClass {
+  readonly mayAllow: (request: RemovalRequest) => boolean;
+  readonly editors: Open[];
+}
+
+interface Restricted {
+  readonly open: Open;
+  routes?: readonly Route[];
+  /** The number of its links that were breakable when it was last reduced. */
+  breakable: number;
+}
+
 /**
- * Tracks, during one search, the credentials that a deny or a more specific rule restricts, and the credentials that can
- * edit policies, identities or roles. Either kind can be found first.
+ * Tracks, during one search, the credentials that a deny or a more specific rule restricts, and the editors: credentials
+ * that can change policies, identities or roles. Either kind can be found first.
  */
 export class Removals {
   readonly #world: World;
   readonly #evaluator: Evaluator;
-  readonly #onFound: (open: Open) => void;
-  readonly #editors: Open[] = [];
-  readonly #restricted: { readonly open: Open; routes?: readonly Route[] }[] = [];
+  readonly #classes = new Map<string, EditorClass>();
+  readonly #editorKeys = new Set<string>();
+  readonly #restricted: Restricted[] = [];
   /** The steps that break a link, by the link's id. */
   readonly #trails = new Map<string, readonly Step[]>();
   /** Results of this class: their originals are reduced again, so they need not be. */
   readonly #reduced = new WeakSet<Credential>();
+  #hasChanged = false;
 
-  constructor(world: World, evaluator: Evaluator, onFound: (open: Open) => void) {
+  constructor(world: World, evaluator: Evaluator) {
     this.#world = world;
     this.#evaluator = evaluator;
-    this.#onFound = onFound;
   }
 
   add(open: Open): void {
     const { credential } = open;
-    const isEditor = this.#evaluator.findings(credential).some(({ effect }) => effect.kind === 'edits');
-    if (isEditor) this.addEditor(open);
+    if (this.#evaluator.isEditor(credential)) this.addEditor(open);
     if (this.#reduced.has(credential) || !this.#evaluator.isRestricted(credential)) return;
-    const entry = { open };
-    this.#restricted.push(entry);
-    if (this.#editors.length === 0) return;
-    this.#tryEditors(entry, this.#editors);
-    this.#reduce(entry);
+    this.#restricted.push({ open, breakable: 0 });
+    this.#hasChanged = true;
   }
 
   addEditor(editor: Open): void {
-    this.#editors.push(editor);
-    const found = new Set(this.#restricted.flatMap((entry) => this.#tryEditors(entry, [editor])));
+    const { credential } = editor;
+    const key = this.#evaluator.keyOf(credential);
+    if (this.#editorKeys.has(key)) return;
+    this.#editorKeys.add(key);
+    const policies = [...credential.token, ...credential.identity].join();
+    const known = this.#classes.get(policies) ?? { mayAllow: createFilter(this.#world, credential), editors: [] };
+    known.editors.push(editor);
+    this.#classes.set(policies, known);
+    this.#hasChanged = true;
+  }
+
+  /** Yields the reduced credentials that have become possible since the last call. */
+  *reduce(): Generator<Open> {
+    if (!this.#hasChanged || this.#classes.size === 0) return;
+    this.#hasChanged = false;
+    const tried = new Set<string>();
+    const canBreak = (link: Link): boolean => {
+      if (!this.#trails.has(link.id) && !tried.has(link.id)) this.#tryEditors(link);
+      tried.add(link.id);
+      return this.#trails.has(link.id);
+    };
     for (const entry of this.#restricted) {
-      if (this.#routesOf(entry).some(({ links }) => links.some(({ id }) => found.has(id)))) this.#reduce(entry);
-    }
-  }
-
-  #routesOf(entry: { readonly open: Open; routes?: readonly Route[] }): readonly Route[] {
-    const { credential } = entry.open;
-    entry.routes ??= listRoutes(this.#world, credential).filter(({ kind, id }) =>
-      kind === 'token' || kind === 'identity'
-        ? this.#evaluator.speaking([id]).length > 0
-        : kind === 'entity' || this.#evaluator.usesTemplates(credential),
-    );
-    return entry.routes;
-  }
-
-  /** Returns the ids of the links that were not known to be breakable before. */
-  #tryEditors(entry: { readonly open: Open }, editors: readonly Open[]): readonly string[] {
-    const found: string[] = [];
-    for (const link of this.#routesOf(entry).flatMap(({ links }) => links)) {
-      for (const { credential, trail } of editors) {
-        if (this.#trails.has(link.id)) break;
-        const step = findBreakingStep(this.#evaluator, credential, link);
-        if (step === undefined) continue;
-        this.#trails.set(link.id, [...trail, step]);
-        found.push(link.id);
+      const { credential, trail } = entry.open;
+      entry.routes ??= this.#listRelevantRoutes(credential);
+      const breakable = entry.routes.flatMap(({ links }) => links).filter(canBreak).length;
+      if (breakable === entry.breakable) continue;
+      entry.breakable = breakable;
+      for (const remainder of listRemainders(this.#world, credential, entry.routes, canBreak)) {
+        this.#reduced.add(remainder.credential);
+        yield {
+          credential: remainder.credential,
+          trail: remainder.broken.reduce((all, { id }) => joinTrails(this.#trails.get(id) ?? [], all), trail),
+        };
       }
     }
-    return found;
   }
 
-  #reduce(entry: { readonly open: Open }): void {
-    const { credential, trail } = entry.open;
-    const canBreak = ({ id }: Link): boolean => this.#trails.has(id);
-    for (const remainder of listRemainders(this.#world, credential, this.#routesOf(entry), canBreak)) {
-      this.#reduced.add(remainder.credential);
-      this.#onFound({
-        credential: remainder.credential,
-        trail: remainder.broken.reduce((all, { id }) => joinTrails(this.#trails.get(id) ?? [], all), trail),
-      });
+  #listRelevantRoutes(credential: Credential): readonly Route[] {
+    const usesTemplates = this.#evaluator.usesTemplates(credential);
+    return listRoutes(this.#world, credential).filter(({ kind, id }) =>
+      kind === 'token' || kind === 'identity' ? this.#evaluator.speaking([id]).length > 0 : usesTemplates,
+    );
+  }
+
+  #tryEditors(link: Link): void {
+    for (const request of link.listRequests()) {
+      for (const { mayAllow, editors } of this.#classes.values()) {
+        if (editors.length > 1 && !mayAllow(request)) continue;
+        for (const { credential, trail } of editors) {
+          const step = findStep(this.#evaluator, credential, request, link.effect);
+          if (step === undefined) continue;
+          this.#trails.set(link.id, [...trail, step]);
+          return;
+        }
+      }
     }
   }
 }
 
-function findBreakingStep(evaluator: Evaluator, editor: Credential, link: Link): Step | undefined {
-  for (const { path: pattern, bits, parameters } of link.listRequests()) {
-    const kind = pathKind(pattern);
-    for (const name of kind.open < 0 ? [''] : evaluator.names(editor, kind)) {
-      const path = pathWith(kind, name);
-      const rule = evaluator.allowsRequest(editor, path, bits, parameters);
-      if (rule === undefined) continue;
-      return { text: `${bits === CAN.delete ? 'deletes' : 'writes'} ${shownPath(path)}, which ${link.effect}`, rule };
-    }
+/** Rules out requests for all holders of some policies at once, so that thousands of holders are not asked one by one. */
+function createFilter(world: World, { token, identity }: Credential): EditorClass['mayAllow'] {
+  const rules = [...token, ...identity]
+    .flatMap((key) => world.policies.get(key)?.rules ?? [])
+    .map((rule) => ({ rule, path: rulePath(rule.namespace + fillInAny(rule).path) }));
+  return ({ path, bits, parameters }) => {
+    const kind = pathKind(path);
+    const covering = rules.filter((one) => nameFor(one.path, kind) !== undefined).map(({ rule }) => rule);
+    const granting = covering.filter((rule) => (rule.bits & bits) !== 0);
+    if (parameters === undefined || granting.length === 0) return granting.length > 0;
+    // Rules for one path pool their allowed parameters.
+    return [...granting, ...covering.filter(({ allowed }) => allowed !== undefined)].some(({ allowed, denied }) =>
+      passes({ bits, rules: [], allowed, denied, required: [] }, parameters),
+    );
+  };
+}
+
+function findStep(evaluator: Evaluator, editor: Credential, request: RemovalRequest, effect: string): Step | undefined {
+  const { bits, parameters } = request;
+  const kind = pathKind(request.path);
+  for (const name of kind.open < 0 ? [''] : evaluator.names(editor, kind)) {
+    const path = pathWith(kind, name);
+    const rule = evaluator.allowsRequest(editor, path, bits, parameters);
+    if (rule === undefined) continue;
+    return { text: `${bits === CAN.delete ? 'deletes' : 'writes'} ${shownPath(path)}, which ${effect}`, rule };
   }
   return undefined;
 }

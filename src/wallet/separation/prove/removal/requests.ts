@@ -159,7 +159,7 @@ export function linkRoleToEntity(role: PlacedRole, namespace: string, entity: Ex
   const listRequests = (): readonly RemovalRequest[] => [
     ...editIdentity(namespace, 'entity', entity).deletes,
     write(`${namespace}identity/entity/batch-delete`),
-    // A merge deletes the alias when the other entity has one on the same auth method.
+    // Merging in an entity that has an alias on the same auth method can replace this entity's alias.
     write(`${namespace}identity/entity/merge`, 'conflicting_alias_ids_to_keep'),
     ...entity.aliases
       .filter(({ mountAccessor }) => mountAccessor === role.accessor)
