@@ -170,6 +170,16 @@ const ENTITY_CASES = [
     ['POST', 'identity/entity/merge', { from_entity_ids: ['{entity}'], to_entity_id: '{other}' }],
     { grant: 'entity' },
   ),
+  holds("merge the entity, with its group's deny", 'fenced', [
+    'POST',
+    'identity/entity/merge',
+    { from_entity_ids: ['{entity}'], to_entity_id: '{other}' },
+  ]),
+  opens('drop the alias in a merge into the entity', 'fenced', [
+    'POST',
+    'identity/entity/merge',
+    { from_entity_ids: ['{twin}'], to_entity_id: '{entity}', conflicting_alias_ids_to_keep: ['{twinAlias}'] },
+  ]),
   ...['entity-alias', 'alias', 'persona'].map((path) =>
     opens(`delete the ${path}`, 'entity', ['DELETE', `identity/${path}/id/{alias}`]),
   ),
@@ -218,6 +228,12 @@ const AUTH_CASES = [
   opens('delete the LDAP user', 'role', ['DELETE', 'auth/{user}/users/{user}'], LDAP),
   opens('delete the LDAP group', 'ldap-group', ['DELETE', 'auth/{user}/groups/staff'], LDAP),
   opens("clear the LDAP user's groups", 'ldap-group', ['POST', 'auth/{user}/users/{user}', { groups: '' }], LDAP),
+  opens(
+    'drop the default policy of LDAP',
+    'default',
+    ['POST', 'auth/{user}/config', { token_no_default_policy: true }],
+    LDAP,
+  ),
   holds('disable the auth method', 'entity', ['DELETE', 'sys/auth/{user}']),
   opens('create a token for a new entity', 'entity', [
     'POST',

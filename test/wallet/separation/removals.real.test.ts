@@ -80,10 +80,13 @@ async function createIdentity(
   const login = { name: user, mount_accessor: accessor };
   const metadata = { wallet: 'gold' };
   const entity = await create('entity', { name: user, policies: policiesOn('entity') });
+  const twin = await create('entity', { name: `twin-${user}` });
   const team = await createGroup('team', { member_entity_ids: [entity] });
   const external = await createGroup('external', { type: 'external' });
   return {
     ...{ user, USER: user.toUpperCase(), accessor, entity, team, external },
+    twin,
+    twinAlias: await create('entity-alias', { ...login, name: `twin-${user}`, canonical_id: twin }),
     other: await create('entity', { name: `other-${user}` }),
     alias: await create('entity-alias', { ...login, canonical_id: entity, custom_metadata: metadata }),
     fenced: await createGroup('fenced', { member_entity_ids: [entity], metadata }),
@@ -132,10 +135,10 @@ describe.each(FLAVOUR === 'openbao' ? ['', 'team'] : [''])('a deny in the namesp
   }
 
   /** Keeps the next case's export small. */
-  async function removeCase({ user, entity, other, team, fenced, parent, external }: Names): Promise<void> {
+  async function removeCase({ user, entity, other, twin, team, fenced, parent, external }: Names): Promise<void> {
     const paths = [
       ...[`auth/${user}`, `policy/deny-${user}`, `policy/edit-${user}`].map((path) => `sys/${path}`),
-      ...[entity, other].map((id) => `identity/entity/id/${id}`),
+      ...[entity, other, twin].map((id) => `identity/entity/id/${id}`),
       ...[parent, team, fenced, external].map((id) => `identity/group/id/${id}`),
       `auth/token/roles/${user}`,
     ];
