@@ -25,6 +25,8 @@ export interface TopologyNode {
   readonly mount: string;
   /** The node's own login, where it is described: it is nobody else's, whatever it is called. */
   readonly login?: { readonly mount: string; readonly role: string };
+  /** The custodians who can together decrypt a backup of the node's share. */
+  readonly backup?: { readonly threshold: number; readonly holders: readonly Holder[] };
 }
 
 /** Who holds the shares of one seal. */
@@ -34,7 +36,13 @@ export interface Custodians {
   readonly namespace: string;
   readonly clusterId?: string;
   readonly threshold: number;
-  readonly holders: readonly { readonly name: string; readonly keys: readonly string[] }[];
+  readonly holders: readonly Holder[];
+}
+
+export interface Holder {
+  readonly name: string;
+  /** Fingerprints of OpenPGP and SSH keys. */
+  readonly keys: readonly string[];
 }
 
 export interface NodeRef {

@@ -2,6 +2,7 @@ import { code, type Content, facts, type Html, markup, page, section, table } fr
 import { alike, type Doubt, type Proof, type Row } from '../../separation/prove/findings.ts';
 import type { Topology, TopologyWallet } from '../../separation/topology.ts';
 import type { SeparationExport } from '../../separation/model.ts';
+import { describeQuorum, describeSetMember, describeSetSize } from './custody.ts';
 
 /** An export as it was found, and who signed it. */
 export interface ReadExport {
@@ -36,7 +37,7 @@ export function renderPage(proof: Proof, { wallets }: Topology, exports: readonl
       A key is split into shares, which are stored on several clusters. Nobody may be able to read enough of them to
       reconstruct the key, or to destroy so many that the key is lost.
     </p>
-    ${wallets.map((wallet) => section(`Wallet ${wallet.name}`, walletTable(wallet, proof)))}
+    ${wallets.map((wallet) => section(`Wallet ${wallet.name}`, markup`${walletTable(wallet, proof)}${custodyPart(wallet.name, proof)}`))}
     ${section('What has to change', listed(alike(proof.breaches), breachPart))}
     ${section('What could not be checked', doubtTable(proof.doubts))}
     ${section('Notes', noteTable(proof))}
@@ -74,7 +75,7 @@ function walletTable({ name, threshold, nodes }: TopologyWallet, { rows }: Proof
   return markup`<p>${threshold} of ${nodes.length} shares make up the key. This is who can do what to each of them:</p>
     ${
       shown.length === 0
-        ? markup`<p>Nobody can reach a share.</p> `
+        ? markup`<p>No login can reach a share.</p> `
         : table(
             ['Who', ...clusters, 'Result'],
             shown.map((row) => [
@@ -85,6 +86,19 @@ function walletTable({ name, threshold, nodes }: TopologyWallet, { rows }: Proof
           )
     }
     ${more > 0 ? markup`<p>And ${more} more without a breach.</p> ` : undefined}`;
+}
+
+function custodyPart(name: string, { custodians, smallestSets }: Proof): Html {
+  const rows = custodians
+    .filter(({ wallet }) => wallet === name)
+    .map((one) => [one.node, describeQuorum(one), one.names.join(', ')]);
+  const smallest = smallestSets
+    .filter(({ wallet }) => wallet === name)
+    .map(
+      (set) => markup`<p>Fewest people who can together make up the key: ${describeSetSize(set)}</p>
+        <ul>${set.people.map((person) => markup`<li>${describeSetMember(person)}</li>`)}</ul> `,
+    );
+  return markup`${rows.length === 0 ? undefined : table(['Share', 'Can also be read by', 'Custodians'], rows)}${smallest}`;
 }
 
 function breachPart({ breach: { what, ways, mend }, others }: ReturnType<typeof alike>[number]): Html {
@@ -123,6 +137,7 @@ const NOTES = {
   'root-token': 'a root token, which can do everything there',
   'sudo': 'has administrator rights',
   'names-differ': 'different names',
+  'custodian-has-login': 'custodian with a login',
   'export-old': 'old export',
   'shared-root-accepted': 'accepted',
   'no-spare': 'no spare share',

@@ -10,11 +10,12 @@ import { defineCommand } from '../../../cli/command.ts';
 import { readBounded } from '../../../core/files/files.ts';
 import { durationOption } from '../../../core/duration.ts';
 import { decodeText } from '../../../core/text.ts';
+import type { BackupCustodian } from '../../../config/wallet-backup.ts';
 import { nodeLogin } from '../../../config/wallets.ts';
 import type { Comparison, Question } from '../../separation/compare.ts';
 import { EXPORT_NAMESPACE, LARGEST_EXPORT, parseExport, type SeparationExport } from '../../separation/model.ts';
 import type { Doubt, Note, Proof } from '../../separation/prove/findings.ts';
-import type { Custodians, Topology, TopologyNode } from '../../separation/topology.ts';
+import type { Custodians, Holder, Topology, TopologyNode } from '../../separation/topology.ts';
 import { minuteOf } from '../../../core/layout.ts';
 
 /** `quorate separation prove`: joins the clusters' exports offline, and finds who reaches too many shares. */
@@ -288,7 +289,7 @@ type DescribedNode = Config['wallets'][string]['nodes'][string];
 function topologyNode(
   wallet: string,
   name: string,
-  { cluster, namespace, mount, auth, role }: DescribedNode,
+  { cluster, namespace, mount, auth, role, backup }: DescribedNode,
 ): TopologyNode {
   const login = nodeLogin(wallet, name, { role, auth });
   return {
@@ -297,7 +298,14 @@ function topologyNode(
     namespace: namespace === undefined ? '' : `${namespace}/`,
     mount,
     ...(login === undefined ? {} : { login: { mount: login.mount, role: login.role } }),
+    ...(backup === undefined
+      ? {}
+      : { backup: { threshold: backup.threshold, holders: backup.custodians.map(toHolder) } }),
   };
+}
+
+function toHolder({ name, pgp, ssh }: BackupCustodian): Holder {
+  return { name, keys: [pgp.fingerprint, ssh?.fingerprint].filter((key) => key !== undefined) };
 }
 
 async function custodiansOf(cluster: string, { roster, namespaces }: ClusterConfig): Promise<readonly Custodians[]> {

@@ -2,6 +2,7 @@ import { counted, hangingLines, tableLines, wrapLines } from '../../../core/layo
 import { alike, type Breach, type Doubt, type Proof, type Row } from '../../separation/prove/findings.ts';
 import type { Topology, TopologyWallet } from '../../separation/topology.ts';
 import type { Paint } from '../../../cli/terminal/terminal.ts';
+import { describeQuorum, describeSetMember, describeSetSize } from './custody.ts';
 
 const WIDTH = 80;
 /** Rows that are shown of those that break nothing, and findings of one kind. */
@@ -11,7 +12,7 @@ const LONGEST_NAME = 34;
 /** The proof for people, in lines of at most 80 characters where names are not longer. */
 export function proofLines(proof: Proof, { wallets }: Topology, paint: Paint): string[] {
   return [
-    ...wallets.flatMap((wallet) => walletLines(wallet, proof, paint)),
+    ...wallets.flatMap((wallet) => [...walletLines(wallet, proof, paint), ...custodyLines(wallet.name, proof)]),
     ...alike(proof.breaches).flatMap(({ breach, others }) => [
       ...breachLines(breach, paint),
       ...(others === undefined ? [] : wrapLines(`the same applies to ${others}`, WIDTH, '  ')),
@@ -32,7 +33,7 @@ function walletLines({ name, threshold, nodes }: TopologyWallet, { rows, breache
     ...reaching.filter(({ who }) => guilty.has(who)),
     ...reaching.filter(({ who }) => !guilty.has(who)).slice(0, MOST),
   ];
-  if (shown.length === 0) return [...lines, 'nobody can reach a share', ''];
+  if (shown.length === 0) return [...lines, 'no login can reach a share', ''];
   for (const some of columns(
     nodes.map((node) => node.name),
     shown,
@@ -48,6 +49,21 @@ function walletLines({ name, threshold, nodes }: TopologyWallet, { rows, breache
   }
   const more = reaching.length - shown.length;
   return more > 0 ? [...lines, `and ${more} more without a breach`, ''] : lines;
+}
+
+function custodyLines(name: string, { custodians, smallestSets }: Proof): string[] {
+  const quorums = custodians
+    .filter(({ wallet }) => wallet === name)
+    .flatMap((one) =>
+      hangingLines(`${one.node}  `, `${describeQuorum(one)} can read its share: ${one.names.join(', ')}`),
+    );
+  const smallest = smallestSets
+    .filter(({ wallet }) => wallet === name)
+    .flatMap((set) => [
+      ...wrapLines(`fewest people who can together make up the key: ${describeSetSize(set)}`, WIDTH, ''),
+      ...set.people.flatMap((person) => wrapLines(describeSetMember(person), WIDTH, '  ')),
+    ]);
+  return [quorums, smallest].flatMap((lines) => (lines.length === 0 ? [] : [...lines, '']));
 }
 
 /** Nodes in groups whose columns fit beside the names. */
@@ -102,6 +118,7 @@ function noteLines({ notes }: Proof): string[] {
     'root-token': 'root tokens',
     'sudo': 'sudo',
     'names-differ': 'names',
+    'custodian-has-login': 'custodian',
     'export-old': 'old export',
     'shared-root-accepted': 'accepted',
     'no-spare': 'note',

@@ -26,6 +26,7 @@ type NoteCode =
   | 'root-token'
   | 'sudo'
   | 'names-differ'
+  | 'custodian-has-login'
   | 'export-old'
   | 'signature-unchecked'
   | 'server-not-asked';
@@ -91,11 +92,34 @@ export interface Row {
   readonly reach: readonly (NodeRef & { readonly powers: readonly Power[]; readonly direct: boolean })[];
 }
 
+export type AccessKind = 'login' | 'seal' | 'backup';
+
+/** Custodians of whom `threshold` together can read a node's share. */
+interface ShownQuorum extends NodeRef {
+  readonly kind: Exclude<AccessKind, 'login'>;
+  readonly threshold: number;
+  readonly names: readonly string[];
+}
+
+/** One of the smallest sets of people who can together read as many shares as the wallet's threshold. */
+export interface SmallestSet {
+  readonly wallet: string;
+  readonly size: number;
+  /** False if the search was cut short, so that a smaller set may exist. */
+  readonly exact: boolean;
+  readonly people: readonly {
+    readonly who: string;
+    readonly ways: readonly { readonly node: string; readonly kind: AccessKind }[];
+  }[];
+}
+
 export interface Proof {
   readonly breaches: readonly Breach[];
   readonly doubts: readonly Doubt[];
   readonly notes: readonly Note[];
   readonly rows: readonly Row[];
+  readonly custodians: readonly ShownQuorum[];
+  readonly smallestSets: readonly SmallestSet[];
   /** How many were looked at. */
   readonly principals: number;
 }

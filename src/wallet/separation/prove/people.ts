@@ -35,7 +35,7 @@ export class People {
   /** @param known who is known to be one by several names, be there nothing that they reach by some of them. */
   constructor(all: readonly Reaching[], known: readonly Whom[]) {
     const reaching = all.filter(({ ways }) => ways.length > 0);
-    const names = namesOf([...reaching.map(({ principal }) => principal.whom), ...known]);
+    const names = joinNames([...reaching.map(({ principal }) => principal.whom), ...known]);
     const kinds = new Map<string, Set<Kind>>();
     for (const { principal } of reaching) {
       const owner = ownerOf(principal.whom, names);
@@ -127,7 +127,7 @@ function fewest(parts: readonly Reaching[], enough: Enough): readonly Reaching[]
 }
 
 /** `alice` is `alice@example.com`, wherever both are. */
-function namesOf(all: readonly Whom[]): Names {
+export function joinNames(all: readonly Whom[]): Names {
   const names = new Names();
   for (const { names: own, oneOf } of all) {
     names.join(own ?? []);

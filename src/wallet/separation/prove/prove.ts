@@ -1,6 +1,8 @@
 import { QuorateError } from '../../../core/errors.ts';
+import { checkCustodians } from '../custodians/check.ts';
+import { findRosterDoubts } from '../custodians/roster-doubts.ts';
 import type { SeparationExport } from '../model.ts';
-import type { Custodians, Topology, TopologyNode, TopologyWallet } from '../topology.ts';
+import type { Topology, TopologyWallet } from '../topology.ts';
 import { Evaluator, type Probe } from './evaluator.ts';
 import { authorityDoubts, readDoubts } from './doubts.ts';
 import type { Breach, Change, Doubt, Note, Proof, Row } from './findings.ts';
@@ -76,10 +78,13 @@ export function prove(topology: Topology, exports: readonly SeparationExport[], 
   const judged = topology.wallets.map((wallet) => judge(wallet, people));
   if (judged.some(({ isWhole }) => !isWhole)) doubts.push(TOO_MANY);
   const found = judged.flatMap(({ breaches: some }) => some);
+  const custody = checkCustodians(topology, worlds, people.each(), known);
+  doubts.push(...findRosterDoubts(topology, worlds));
+  notes.push(...custody.notes);
   const breaches = [
     ...sharedClusters(topology, worlds, notes),
     ...found.map(({ breach }) => breach),
-    ...custodianBreaches(topology, worlds, doubts),
+    ...custody.breaches,
   ];
   const accused = new Set(found.flatMap(({ person: { parts } }) => parts));
   notes.push(...topology.wallets.flatMap((wallet) => byNameAlone(wallet, people, accused)));
@@ -99,6 +104,8 @@ export function prove(topology: Topology, exports: readonly SeparationExport[], 
       people,
       found.map(({ person }) => person),
     ),
+    custodians: custody.custodians,
+    smallestSets: custody.smallestSets,
     principals: all.length,
   };
 }
@@ -183,85 +190,4 @@ function rowsOf({ wallets }: Topology, people: People, guilty: readonly Person[]
   return rows.sort(
     (a, b) => Number(b.breach) - Number(a.breach) || b.reach.length - a.reach.length || (a.who < b.who ? -1 : 1),
   );
-}
-
-/**
- * No set of custodians smaller than the two thresholds together may open the seals of two nodes of a wallet: so nobody may
- * hold shares of both.
- */
-function custodianBreaches(
-  { wallets, custodians }: Topology,
-  worlds: ReadonlyMap<string, World>,
-  doubts: Doubt[],
-): readonly Breach[] {
-  /** The innermost seal in front of a node's store. */
-  const sealOf = ({ cluster, namespace }: TopologyNode): string => {
-    const inside = worlds
-      .get(cluster)
-      ?.export.namespaces.findLast(({ path, seal }) => path !== '' && seal !== null && namespace.startsWith(path));
-    return sealName({ cluster, namespace: inside?.path ?? '' });
-  };
-  const known = new Map(custodians.map((one) => [sealName(one), one]));
-  const unknown = new Set<string>();
-  const breaches = new Map<string, Breach>();
-  for (const { nodes } of wallets) {
-    const seals = [...new Set(nodes.map(sealOf))];
-    for (const [index, seal] of seals.entries()) {
-      const one = known.get(seal);
-      if (one === undefined) unknown.add(seal);
-      for (const second of seals.slice(index + 1)) {
-        const other = known.get(second);
-        const breach = one === undefined || other === undefined ? undefined : overlap(one, other);
-        if (breach !== undefined) breaches.set(`${seal} ${second}`, breach);
-      }
-    }
-  }
-  for (const seal of unknown) {
-    const what = `it is not known who holds the shares of ${seal}`;
-    doubts.push({ code: 'custodians-unknown', cluster: seal, what, mend: 'Add its roster to quorate.yaml.' });
-  }
-  for (const { cluster, namespace, threshold, clusterId } of custodians) {
-    const world = worlds.get(cluster);
-    if (world === undefined) continue;
-    const seal = namespace === '' ? world.export.seal : world.namespace(namespace)?.seal;
-    const other = namespace === '' && clusterId !== undefined && clusterId !== world.export.clusterId;
-    if (seal === undefined || seal === null || (seal.threshold === threshold && !other)) continue;
-    const what = `the roster of ${cluster}${namespace === '' ? '' : `/${namespace}`} does not match its seal`;
-    doubts.push({ code: 'custodians-mismatch', cluster, what, mend: 'Add the current roster to quorate.yaml.' });
-  }
-  return [...breaches.values()];
-}
-
-/** Two seals that fewer people open than they should. */
-function overlap(one: Custodians, other: Custodians): Breach | undefined {
-  const both = one.holders.filter((holder) => other.holders.some((second) => isSame(holder, second)));
-  if (both.length === 0) return undefined;
-  const who = both.map(({ name }) => name).join(', ');
-  const needed = one.threshold + other.threshold;
-  // Each of those who hold both stands for two, as far as both thresholds have use for them.
-  const enough = needed - Math.min(both.length, one.threshold, other.threshold);
-  const [seal, second] = [sealName(one), sealName(other)];
-  return {
-    code: 'custodians-overlap',
-    who,
-    what: `${enough} custodians are enough to unseal both ${seal} and ${second}, instead of ${needed}: ${who} hold${both.length === 1 ? 's' : ''} shares of both`,
-    nodes: [],
-    ways: [],
-    mend: `Give the shares of one seal to other people: run quorate rotate-root-key on ${second}.`,
-  };
-}
-
-type Holder = Custodians['holders'][number];
-
-/** By name, or by one of their keys. */
-function isSame(a: Holder, b: Holder): boolean {
-  return plain(a.name) === plain(b.name) || a.keys.some((key) => b.keys.includes(key));
-}
-
-function plain(name: string): string {
-  return name.normalize('NFKC').toLowerCase().replace(/\s+/g, ' ').trim();
-}
-
-function sealName({ cluster, namespace }: Pick<Custodians, 'cluster' | 'namespace'>): string {
-  return namespace === '' ? cluster : `${cluster}/${namespace.replace(/\/$/, '')}`;
 }

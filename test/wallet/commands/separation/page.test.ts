@@ -11,7 +11,12 @@ function page(change: (eu: MadeUpCluster, us: MadeUpCluster) => void): string {
   const [eu, us] = euAndUs();
   change(eu, us);
   const custodians = ['eu', 'us'].map((cluster) => ({ cluster, namespace: '', threshold: 3, holders: [] }));
-  const topology: Topology = { wallets: [goldOn([eu, us])], custodians };
+  const wallet = goldOn([eu, us]);
+  const nodes = wallet.nodes.map((node) => {
+    const holders = ['Ann', 'Bob'].map((name) => ({ name: `${name} ${node.cluster}`, keys: [] }));
+    return { ...node, backup: { threshold: 2, holders } };
+  });
+  const topology: Topology = { wallets: [{ ...wallet, nodes }], custodians };
   const exports = [eu.export, us.export];
   return renderPage(
     prove(topology, exports),
@@ -54,6 +59,12 @@ it('tells once what one change ends, and of whom it is true', () => {
   });
   expect(html.split('Fix:')).toHaveLength(2);
   expect(html).toMatch(/The same applies to<\/strong>\s+userpass person-1 and approle status; .*; and 9 more/);
+});
+
+it('shows the backup custodians and the smallest set of people', () => {
+  const html = page((eu) => void eu.person('kim', ['reader']));
+  expect(html).toMatch(/2 of 2 backup custodians[\s\S]*Ann eu, Bob eu/);
+  expect(html).toMatch(/make up the key: 3<[\s\S]*userpass kim: login to n0[\s\S]*Ann us: backup custodian of n1/);
 });
 
 it('shows names as text, runs nothing and loads nothing', () => {

@@ -1,0 +1,107 @@
+import type { Breach, Note, Proof, SmallestSet } from '../prove/findings.ts';
+import type { Person } from '../prove/people.ts';
+import type { Whom } from '../prove/who.ts';
+import type { World } from '../prove/world.ts';
+import type { Topology, TopologyWallet } from '../topology.ts';
+import { Identities } from './identities.ts';
+import { findOverlaps } from './overlaps.ts';
+import { listQuorums, type Quorum } from './quorums.ts';
+import { type Access, findSmallestSet } from './smallest-set.ts';
+
+/**
+ * Checks the seal and backup custodians of all wallets, against each other and against the logins that read shares.
+ * @param known the names of all entities, also of those that reach no share.
+ */
+export function checkCustodians(
+  topology: Topology,
+  worlds: ReadonlyMap<string, World>,
+  persons: readonly Person[],
+  known: readonly Whom[],
+): Pick<Proof, 'breaches' | 'notes' | 'custodians' | 'smallestSets'> {
+  const logins = persons.flatMap(({ parts }) => parts.map(({ principal }) => principal.whom));
+  const identities = new Identities(topology, [...known, ...logins]);
+  const results = topology.wallets.map((wallet) => {
+    const quorums = listQuorums(wallet, topology, worlds);
+    const custody = quorums.map((quorum) => toAccess(quorum, identities));
+    const readers = listReaders(wallet, persons, identities);
+    const smallest = findSmallestSet(wallet.name, wallet.threshold, [...custody, ...readers]);
+    return {
+      custodians: quorums.map(({ node, kind, threshold, holders }) => ({
+        ...{ wallet: wallet.name, node, kind, threshold },
+        names: holders.map(({ name }) => name),
+      })),
+      breaches: [...findOverlaps(wallet.name, quorums, identities), ...findLoneCustodian(wallet, smallest)],
+      notes: noteCustodianLogins(wallet.name, custody, readers),
+      smallest,
+    };
+  });
+  return {
+    // Wallets behind the same two seals report the same overlap.
+    breaches: [...new Map(results.flatMap(({ breaches }) => breaches).map((one) => [one.what, one])).values()],
+    notes: results.flatMap(({ notes }) => notes),
+    custodians: results.flatMap(({ custodians }) => custodians),
+    smallestSets: results.flatMap(({ smallest }) => smallest ?? []),
+  };
+}
+
+function toAccess({ node, kind, threshold, holders }: Quorum, identities: Identities): Access {
+  const members = holders.map((holder) => ({ id: identities.identifyHolder(holder), name: holder.name }));
+  return { node, kind, threshold, members };
+}
+
+/** Lists, for each node, the people who read its share by a login. Machines, jobs and bare tokens are not people. */
+function listReaders(wallet: TopologyWallet, persons: readonly Person[], identities: Identities): readonly Access[] {
+  const people = persons.flatMap(({ name, parts }, index) => {
+    const whom = parts.map(({ principal }) => principal.whom).find(({ kinds }) => kinds.includes('person'));
+    if (whom === undefined) return [];
+    const reads = parts
+      .flatMap(({ ways }) => ways)
+      .filter(({ node, power }) => node.wallet === wallet.name && power === 'read');
+    return [{ id: identities.identifyLogin(whom) ?? `role ${index}`, name, nodes: reads.map(({ node }) => node.node) }];
+  });
+  return wallet.nodes.map(({ name: node }) => ({
+    node,
+    kind: 'login',
+    threshold: 1,
+    members: people.filter(({ nodes }) => nodes.includes(node)),
+  }));
+}
+
+/** A custodian with a login to another node's share still needs other people, so this is a note and not a breach. */
+function noteCustodianLogins(wallet: string, custody: readonly Access[], readers: readonly Access[]): readonly Note[] {
+  return custody.flatMap(({ node, kind, members }) =>
+    readers
+      .filter((access) => access.node !== node)
+      .flatMap((access) =>
+        members.flatMap(({ id, name }): readonly Note[] => {
+          const login = access.members.find((one) => one.id === id);
+          if (login === undefined) return [];
+          const what = `${name} is a ${kind} custodian of ${node}, and can read the share of ${access.node} of ${wallet} as ${login.name}`;
+          return [{ code: 'custodian-has-login', what }];
+        }),
+      ),
+  );
+}
+
+/** One person who fills a quorum alone and reads the other shares by logins. Other checks report the unmixed cases. */
+function findLoneCustodian(
+  { name: wallet, threshold }: TopologyWallet,
+  smallest: SmallestSet | undefined,
+): readonly Breach[] {
+  const [person, second] = smallest?.people ?? [];
+  if (person === undefined || second !== undefined) return [];
+  const { who, ways } = person;
+  const custody = ways.find(({ kind }) => kind !== 'login');
+  if (custody === undefined || !ways.some(({ kind }) => kind === 'login')) return [];
+  return [
+    {
+      code: 'read-threshold',
+      wallet,
+      who,
+      what: `${who} can read ${ways.length} shares of ${wallet}, by a login and as a custodian; ${threshold} make up the key`,
+      nodes: ways.map(({ node }) => ({ wallet, node })),
+      ways: [],
+      mend: `Change the ${custody.kind} custodians of ${custody.node}, so that ${who} alone does not reach their threshold.`,
+    },
+  ];
+}

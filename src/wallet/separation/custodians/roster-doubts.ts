@@ -1,0 +1,28 @@
+import type { Doubt } from '../prove/findings.ts';
+import type { World } from '../prove/world.ts';
+import type { Topology } from '../topology.ts';
+import { findSeal, formatSealName } from './quorums.ts';
+
+/** Reports the seals without a roster, and the rosters that do not match their seal. */
+export function findRosterDoubts(
+  { wallets, custodians }: Topology,
+  worlds: ReadonlyMap<string, World>,
+): readonly Doubt[] {
+  const doubts: Doubt[] = [];
+  const known = new Set(custodians.map(formatSealName));
+  for (const seal of new Set(wallets.flatMap(({ nodes }) => nodes.map((node) => findSeal(node, worlds))))) {
+    if (known.has(seal)) continue;
+    const what = `it is not known who holds the shares of ${seal}`;
+    doubts.push({ code: 'custodians-unknown', cluster: seal, what, mend: 'Add its roster to quorate.yaml.' });
+  }
+  for (const { cluster, namespace, threshold, clusterId } of custodians) {
+    const world = worlds.get(cluster);
+    if (world === undefined) continue;
+    const seal = namespace === '' ? world.export.seal : world.namespace(namespace)?.seal;
+    const other = namespace === '' && clusterId !== undefined && clusterId !== world.export.clusterId;
+    if (seal === undefined || seal === null || (seal.threshold === threshold && !other)) continue;
+    const what = `the roster of ${cluster}${namespace === '' ? '' : `/${namespace}`} does not match its seal`;
+    doubts.push({ code: 'custodians-mismatch', cluster, what, mend: 'Add the current roster to quorate.yaml.' });
+  }
+  return doubts;
+}
