@@ -71,6 +71,16 @@ describe('imports', () => {
     expect(reached.filter((path) => !/^src\/(core\/[a-z-]+\.ts|hsm\/(kms|pkcs11)\/)/.test(path))).toEqual([]);
   });
 
+  it('leave the library quorate/node without dependencies', () => {
+    expect(imports.filter(({ from }) => from.startsWith('src/wallet/library/')).map(show)).toEqual([]);
+  });
+
+  it('let the examples use only the public library, so that users can copy them', () => {
+    const examples = trackedFiles().filter((path) => /^examples\/.*\.ts$/.test(path));
+    const outside = examples.flatMap(importsOf).filter(({ to }) => !to.startsWith('examples/'));
+    expect(new Set(outside.map(({ to }) => to))).toEqual(new Set(['quorate', '@noble/curves']));
+  });
+
   it('bring in each package in one folder only', () => {
     const places = new Map<string, Set<string>>();
     for (const { from, to, own } of imports) {
