@@ -6,6 +6,7 @@ COPY LICENSE README.md package.json package-lock.json rolldown.config.ts ./
 COPY bin bin
 COPY ceremonies ceremonies
 COPY docs docs
+COPY examples examples
 COPY src src
 RUN npm pack
 RUN npm install --global --prefix /installed --omit=optional --ignore-scripts quorate-*.tgz

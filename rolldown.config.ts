@@ -13,6 +13,7 @@ import { startFile } from './bin/start.ts';
  *   chunks/                   the program: CommonJS in small chunks, because that starts fastest
  *   cache/                    what V8 makes of those that are loaded at each start (see bin/start.ts)
  *   quorate.1                 the manual page, made of the table of commands
+ *   node/, examples/          the library `quorate/node` and the example node (see bin/build-library.ts)
  *   openpgp/                  OpenPGP.js (LGPL) as its authors built it; another build of it can be put in its place
  *   prebuilt/                 pkcs11js with its addon compiled, put there by `node bin/build.ts addon`
  *   THIRD-PARTY-LICENSES.txt  the licence of every package in chunks/

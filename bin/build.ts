@@ -16,15 +16,17 @@ import { dirname, join } from 'node:path';
 import { rolldown } from 'rolldown';
 import config from '../rolldown.config.ts';
 import { kms } from './build-kms.ts';
+import { buildExample, buildLibrary } from './build-library.ts';
 import { readPackage } from './licences.ts';
 import { sbomOf } from './sbom.ts';
 
 /*
  * node bin/build.ts [addon] [bundle]
  *
- * bundle: src/ into dist/ (see rolldown.config.ts), and where the addon is there, the KMS plugin into dist/kms (see
- * build-kms.ts). addon: pkcs11js's C++ into dist/prebuilt; as it uses Node-API only, one build serves every Node. Give
- * both in that order to publish, so that the bundle's checksums cover the addon, and the plugin holds it.
+ * bundle: src/ into dist/ (see rolldown.config.ts), the library and the example node (see build-library.ts), and where
+ * the addon is there, the KMS plugin into dist/kms (see build-kms.ts).
+ * addon: pkcs11js's C++ into dist/prebuilt; as it uses Node-API only, one build serves every Node.
+ * Give both, addon first, to publish, so that the bundle's checksums cover the addon, and the plugin holds it.
  */
 
 const root = join(import.meta.dirname, '..');
@@ -46,6 +48,8 @@ async function bundle(): Promise<void> {
   } finally {
     await build.close();
   }
+  await buildLibrary();
+  modules.push(...(await buildExample()));
   modules.push(join(root, 'node_modules/openpgp/dist/node/openpgp.min.cjs'));
   writeFileSync(join(dist, 'sbom.cdx.json'), sbomOf(readPackage(root), modules));
   writeFileSync(join(dist, 'SHA256SUMS'), sums());

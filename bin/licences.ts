@@ -12,7 +12,7 @@ export interface Package {
  * The licence texts of the npm packages that the given modules (absolute paths) belong to, as one text, by name.
  * Throws when a package has neither a licence file nor a licence field: it could not be published.
  */
-export function licencesOf(modules: readonly string[]): string {
+export function licencesOf(modules: readonly string[], heading = "quorate's chunks hold these packages."): string {
   const sections = packagesOf(modules).map((one) => {
     const files = readdirSync(one.folder)
       .filter((file) => /^(licen[cs]e|notice|copying)/i.test(file))
@@ -22,7 +22,7 @@ export function licencesOf(modules: readonly string[]): string {
     const texts = files.map((file) => readFileSync(join(one.folder, file), 'utf8').trim());
     return [`${one.name} ${one.version}${stated === undefined ? '' : ` (${stated})`}`, ...texts].join('\n\n');
   });
-  return `quorate's chunks hold these packages.\n\n${sections.sort().join(`\n\n${'-'.repeat(80)}\n\n`)}\n`;
+  return `${heading}\n\n${sections.sort().join(`\n\n${'-'.repeat(80)}\n\n`)}\n`;
 }
 
 export function statedLicence({ license }: Package): string | undefined {

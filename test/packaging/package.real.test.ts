@@ -3,8 +3,9 @@ import { execFile } from 'node:child_process';
 import { X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { cp, mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { HEAD, TAIL } from '../../bin/start.ts';
@@ -12,6 +13,7 @@ import { version } from '../../src/core/build.ts';
 import { KmsPlugin } from '../../src/hsm/kms/client.ts';
 import { makeCertificates } from '../../src/rehearsal/certificates.ts';
 import { listen, type Play, SEAL_STATUS } from '../support/listener.ts';
+import { runProgram } from '../wallet/library/run-program.ts';
 
 const run = promisify(execFile);
 const ROOT = join(import.meta.dirname, '../..');
@@ -23,6 +25,16 @@ const nodes: Readonly<Record<string, string>> = {
   'the Node of the checkout': process.execPath,
   'the newest Node': join(NODES, 'node-26/bin/node'),
 };
+
+const CONSUMER = `
+  import { type Handover, readHandover, writeShare } from 'quorate/node';
+  const handover: Handover = readHandover();
+  const { scheme, index, commitment, share } = handover.current;
+  // @ts-expect-error: fails if the declarations were lost and everything is any
+  index satisfies number;
+  writeShare({ scheme, index, commitment, run: 'second', share });
+  handover.wipe();
+`;
 
 let folder: string;
 let tarball: string;
@@ -117,7 +129,16 @@ describe('the installed package', () => {
   it('holds the bundle, the manual, the ready ceremonies and the licences, and nothing of the checkout', async () => {
     // What npm installs beside it (a global install brings optional packages from its cache) is not asked here.
     const top = new Set(packed.map((path) => path.split('/')[1]));
-    expect([...top].sort()).toEqual(['LICENSE', 'README.md', 'bin', 'ceremonies', 'dist', 'docs', 'package.json']);
+    expect([...top].sort()).toEqual([
+      'LICENSE',
+      'README.md',
+      'bin',
+      'ceremonies',
+      'dist',
+      'docs',
+      'examples',
+      'package.json',
+    ]);
     expect(await readdir(join(installed, 'bin'))).toEqual(['quorate']);
     expect(await readdir(join(installed, 'dist'))).toEqual(
       expect.arrayContaining(['THIRD-PARTY-LICENSES.txt', 'openpgp', 'prebuilt']),
@@ -127,17 +148,65 @@ describe('the installed package', () => {
     expect(manual).toContain('.SS quorate unseal');
   });
 
+  it('exports quorate/node, which a TypeScript program type-checks against and runs on every Node', async () => {
+    const project = join(installed, '../..');
+    await writeFile(join(project, 'consumer.mts'), CONSUMER);
+    const compilerOptions = { strict: true, module: 'nodenext', target: 'es2022', lib: ['es2022'], types: [] };
+    await writeFile(join(project, 'tsconfig.json'), JSON.stringify({ compilerOptions, files: ['consumer.mts'] }));
+    const tsc = join(ROOT, 'node_modules/typescript/bin/tsc');
+    expect(await runProgram([process.execPath, tsc, '--project', project])).toMatchObject({ status: 0, stdout: '' });
+
+    const share = { scheme: 'dkls23', index: 0, commitment: ['02ab'], run: 'first', share: 'YWJj' };
+    const entry = { ...share, epoch: 1, threshold: 2, indexes: { north: 0, south: 1 }, challenge: '00'.repeat(32) };
+    const handover = { wallet: 'treasury', node: 'north', shares: [entry] };
+    for (const node of Object.values(nodes)) {
+      const { stdout, stderr } = await runProgram([node, join(project, 'consumer.mjs')], handover);
+      expect(stderr).toBe('');
+      expect(JSON.parse(stdout)).toEqual({ ...share, run: 'second' });
+    }
+  });
+
+  it('resolves every path that it would resolve without an exports map', () => {
+    const { resolve } = createRequire(join(installed, '../../consumer.cjs'));
+    const tryResolve = (request: string): string | undefined => {
+      try {
+        return resolve(request);
+      } catch {
+        return undefined;
+      }
+    };
+    const files = packed.map((path) => path.replace('package/', ''));
+    // require() also accepts a folder, and a file without its extension. dist/node is newer than the exports map.
+    const shortened = files
+      .filter((path) => !path.startsWith('dist/node/'))
+      .flatMap((path) => [dirname(path), path.replace(/\.(js|json|node)$/, '')]);
+    const paths = [...new Set([...files, ...shortened])].filter((path) => tryResolve(join(installed, path)));
+    expect(paths).toEqual(expect.arrayContaining(['package', 'package.json', 'dist/quorate.cjs', 'bin/quorate']));
+    expect(paths.filter((path) => tryResolve(`quorate/${path}`) !== tryResolve(join(installed, path)))).toEqual([]);
+  });
+
+  it('has an example node that generates a key, with each participant on another Node', async () => {
+    const example = join(installed, 'dist/examples/frost-node.cjs');
+    const options = ['--mailbox', join(folder, 'mailbox'), '--nodes', '0,1,2', '--threshold', '2'];
+    const results = await Promise.all(
+      Object.values(nodes).map((node, at) => runProgram([node, example, 'keygen', '--node', `${at}`, ...options])),
+    );
+    expect(results).toMatchObject(results.map(() => ({ status: 0, stderr: '' })));
+    expect(JSON.parse(results[2]!.stdout)).toMatchObject({ scheme: 'feldman-ed25519', index: 3 });
+  });
+
   it('says by checksums what it is', async () => {
     const { stdout } = await run('sha256sum', ['--check', '--strict', 'SHA256SUMS'], { cwd: join(installed, 'dist') });
-    expect(stdout).toMatch(/chunks\/main\.cjs: OK/);
+    for (const file of ['chunks/main.cjs', 'node/node.js', 'examples/frost-node.cjs'])
+      expect(stdout).toContain(`${file}: OK`);
   });
 
   it('lists for scanners every package that is in it', async () => {
     const text = await readFile(join(installed, 'dist/sbom.cdx.json'), 'utf8');
     const sbom = JSON.parse(text) as { components: { purl: string; licenses: unknown[] }[]; metadata: unknown };
     const listed = sbom.components.map(({ purl }) => decodeURIComponent(purl));
-    const licences = ['dist/THIRD-PARTY-LICENSES.txt', 'dist/kms/THIRD-PARTY-LICENSES.txt'].map((path) =>
-      readFile(join(installed, path), 'utf8'),
+    const licences = ['dist', 'dist/kms', 'dist/examples'].map((path) =>
+      readFile(join(installed, path, 'THIRD-PARTY-LICENSES.txt'), 'utf8'),
     );
     const heads = (await Promise.all(licences)).flatMap((one) =>
       Array.from(one.matchAll(/(?:packages\.|-{80})\n\n(\S+) (\S+)/g), ([, name, its]) => `pkg:npm/${name}@${its}`),
@@ -145,6 +214,7 @@ describe('the installed package', () => {
     const { version: openpgp } = JSON.parse(await readFile(join(installed, 'dist/openpgp/package.json'), 'utf8')) as {
       version: string;
     };
+    expect(listed.join()).not.toContain('silencelaboratories');
     expect(heads.length).toBeGreaterThan(50);
     expect(listed.sort()).toEqual([...new Set([...heads, `pkg:npm/openpgp@${openpgp}`])].sort());
     expect(sbom.components.filter(({ licenses }) => licenses.length !== 1)).toEqual([]);

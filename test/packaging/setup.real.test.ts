@@ -89,7 +89,7 @@ describe.runIf(process.arch === 'x64')('bin/setup', () => {
 
   it('goes on for the tests where no Debian package can be installed, and names the packages', async () => {
     await npm(`ln -s '${join(ROOT, 'node_modules')}' node_modules`);
-    for (const part of ['src', 'ceremonies', 'docs', 'rolldown.config.ts', 'tsconfig.json']) {
+    for (const part of ['src', 'ceremonies', 'docs', 'examples', 'rolldown.config.ts', 'tsconfig.json']) {
       await cp(join(ROOT, part), join(checkout, part), { recursive: true });
     }
     const { code, stdout, stderr } = await setup('--tests', 'sh', '-c', 'echo "OpenBao: ${QUORATE_BAO-none}"');

@@ -1,0 +1,42 @@
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { build } from 'rolldown';
+import { isolatedDeclarationSync } from 'rolldown/experimental';
+import { licencesOf } from './licences.ts';
+
+const root = join(import.meta.dirname, '..');
+const library = join(root, 'src/wallet/library/node.ts');
+const common = { cwd: root, platform: 'node', transform: { target: 'node22' } } as const;
+
+/** Builds dist/node, which package.json exports as `quorate/node`: an ES module and its declarations. */
+export async function buildLibrary(): Promise<void> {
+  await build({ ...common, input: library, output: { file: join(root, 'dist/node/node.js'), format: 'esm' } });
+  const { code, errors } = isolatedDeclarationSync(library, readFileSync(library, 'utf8'));
+  if (errors.length > 0) {
+    throw new Error(`cannot generate the library's declarations: ${errors.map(({ message }) => message).join('; ')}`);
+  }
+  writeFileSync(join(root, 'dist/node/node.d.ts'), code);
+}
+
+/**
+ * Bundles the example node into dist/examples. An installed package cannot run the source: it lacks @noble/curves, and
+ * Node does not strip types under node_modules.
+ * @returns the bundled modules, for the SBOM.
+ */
+export async function buildExample(): Promise<readonly string[]> {
+  const { output } = await build({
+    ...common,
+    input: 'examples/frost-node.ts',
+    resolve: { alias: { 'quorate/node': library } },
+    output: {
+      file: join(root, 'dist/examples/frost-node.cjs'),
+      format: 'cjs',
+      strict: true,
+      comments: { legal: true, annotation: false, jsdoc: false },
+    },
+  });
+  const modules = output[0].moduleIds;
+  const licences = licencesOf(modules, 'frost-node.cjs contains these packages.');
+  writeFileSync(join(root, 'dist/examples/THIRD-PARTY-LICENSES.txt'), licences);
+  return modules;
+}
