@@ -70,9 +70,9 @@ describe('what was said of epochs that all nodes have left behind', () => {
     await move(2);
     await stageOne(north, 3);
     await abandon(wallet, north.over(), 3);
-    await move(4);
+    for (const epoch of [4, 5]) await move(epoch);
     const { length } = north.disk.statements;
-    for (const epoch of [5, 6]) await move(epoch);
+    await move(6);
     for (const { disk } of [north, south]) {
       expect(epochsIn(wallet, disk.statements)).toEqual([5, 6]);
       expect(disk.statements).toHaveLength(length);

@@ -8,10 +8,12 @@ import { type Change, findChange, findChanges } from '../../../vault/setup/chang
 import { readAuthMounts } from '../../../vault/setup/leftovers.ts';
 import { plain } from '../../../vault/setup/resource.ts';
 import { announceSetup } from '../../../watch/commands/announce.ts';
+import { assertSeparateCustodians } from '../../backup/custodians.ts';
 import { nodeResources } from '../../shares/setup.ts';
 import { findLeftovers, groupByNamespace, type NodeLeftovers, type NodeSession } from '../../shares/setup-leftovers.ts';
 import { nodePolicy, policyPath, policyTextWithoutParts } from '../../shares/setup-policies.ts';
 import { issueSecretId, planSecretIds, type SecretIdFile } from '../../shares/setup-secret-ids.ts';
+import { warnOfSingleLoss } from './status-report.ts';
 import { operatorLogins } from './stores.ts';
 import { type DescribedWallet, knownWallet, placeOf, sharedRootLines, walletOptions } from './wallet.ts';
 
@@ -49,6 +51,7 @@ export const command = defineCommand({
       });
     }
     const known = await knownWallet(context, name, values);
+    assertSeparateCustodians(name, known.config.nodes);
     const nodes = await logInAtNodes(context, known, values.node ?? Object.keys(known.config.nodes));
     const ids = new Map(nodes.flatMap(({ node, clusterId }) => (clusterId === undefined ? [] : [[node, clusterId]])));
     const shared = known.sharedBy(ids);
@@ -79,6 +82,7 @@ export const command = defineCommand({
       });
     }
     for (const warning of warnings) context.output.warn(warning);
+    warnOfSingleLoss(context, known);
     if (context.output.format === 'table') {
       for (const { node, file } of missing) context.output.say(`${node}: ${file} (new secret id)`);
     }

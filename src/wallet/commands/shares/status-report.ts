@@ -1,5 +1,5 @@
 import type { Context } from '../../../cli/context.ts';
-import { counted, hangingLines, tableLines, wrapLines } from '../../../core/layout.ts';
+import { counted, fittedTable, hangingLines, wrapLines } from '../../../core/layout.ts';
 import { viewOf } from '../../shares/epochs.ts';
 import type { Gathered } from '../../shares/relay.ts';
 import { statusOf, type WalletStatus } from '../../shares/status.ts';
@@ -30,8 +30,8 @@ export function reportStatus(
     ...one,
     ...(faults.has(one.node) ? { fault: faults.get(one.node) } : { lacks: lacks.get(one.node) }),
   }));
-  context.output.result({ wallet: wallet.name, ...status, nodes, survival, ...extra, sharedRoot: shared }, () => [
-    ...nodeLines(status, gathered),
+  context.output.result({ wallet: wallet.name, ...status, nodes, survival, ...extra, sharedRoot: shared }, (width) => [
+    ...nodeLines(status, gathered, width),
     '',
     ...stateLines(context, status),
     ...survivalLines(context, survival),
@@ -54,11 +54,10 @@ const COLUMNS = [
   ['confirmed', 'confirmed'],
   ['retired', 'retired'],
   ['abandoned', 'abandoned'],
-  ['lost', 'lost'],
 ] as const;
 
-/** Columns without an entry are left out, so that the table fits 80 columns. */
-function nodeLines({ nodes }: WalletStatus, { lacks, faults }: Gathered): string[] {
+/** Columns without an entry are left out, to keep the table narrow. */
+function nodeLines({ nodes }: WalletStatus, { lacks, faults }: Gathered, width: number): string[] {
   const columns = COLUMNS.filter(([, key], at) => at < 3 || nodes.some((one) => one[key].length > 0));
   const store = (node: string): string => {
     const missing = lacks.get(node) ?? 0;
@@ -67,7 +66,7 @@ function nodeLines({ nodes }: WalletStatus, { lacks, faults }: Gathered): string
   };
   const rows = nodes.map((one) => [one.node, ...columns.map(([, key]) => one[key].join(' ')), store(one.node)]);
   return [
-    ...tableLines(rows, ['node', ...columns.map(([title]) => title), 'store']),
+    ...fittedTable(rows, ['node', ...columns.map(([title]) => title), 'store'], width),
     ...[...faults].flatMap(([node, { message }]) => wrapLines(`${node}: ${message}`)),
   ];
 }
