@@ -3,7 +3,7 @@ import { QuorateError } from '../../core/errors.ts';
 import { isSecretWord } from '../../core/secret-shapes.ts';
 
 /** What is given for these looks like a share and is public. */
-const PUBLIC = new Set(['SHA256', 'HASH', 'HEX', 'KEY']);
+const PUBLIC = new Set(['SHA256', 'HASH', 'HEX', 'KEY', 'INDEX', 'RUN']);
 
 /**
  * Refuses, without repeating it, a share or a token in the place of something else, which errors, titles and records

@@ -15,7 +15,18 @@ const SECRETS = {
 };
 
 /** What looks like a share and is none: digests, commitments, names of keys and credentials. */
-const PUBLIC = ['commitment', 'head', 'id', 'idempotency-key', 'key-id', 'oaep-hash', 'pin'];
+const PUBLIC = [
+  'commitment',
+  'head',
+  'id',
+  'idempotency-key',
+  'index',
+  'key-id',
+  'oaep-hash',
+  'pin',
+  'run',
+  'signature',
+];
 
 const commands = new Map<string, Command>();
 

@@ -21,7 +21,7 @@ export const command = defineCommand({
   options: {
     ...walletOptions,
     'node': { value: 'NAME', description: 'the node whose signing key is lost or stolen' },
-    'key': { value: 'KEY', description: 'its new key, as quorate shares enroll printed it on the node' },
+    'key': { value: 'PUBLIC-KEY', description: 'its new key, as quorate shares enroll printed it on the node' },
     'last-epoch': {
       value: 'N',
       description: 'the last epoch for which the old key counts (default: the last one that it signed in any store)',
