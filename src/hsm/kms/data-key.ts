@@ -1,5 +1,5 @@
-import { combine, split } from 'shamir-secret-sharing';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
+import { combineShares, splitSecret } from '../../core/shamir.ts';
 import { decryptData, type Envelope, KEY_BYTES, shareContext, type WrappedShare } from './envelope.ts';
 import type { TokenClient } from './token-client.ts';
 
@@ -11,7 +11,7 @@ import type { TokenClient } from './token-client.ts';
 /** One part of `key` for each of `count` tokens, `threshold` of which make it again. The caller wipes them. */
 export async function divideKey(key: Uint8Array, count: number, threshold: number): Promise<Uint8Array[]> {
   if (threshold === 1) return Array.from({ length: count }, () => Uint8Array.from(key));
-  return split(key, count, threshold);
+  return splitSecret(key, count, threshold);
 }
 
 /**
@@ -27,13 +27,7 @@ export async function* keysFrom(parts: readonly Uint8Array[], threshold: number)
     }
     const fitting = chosen.every((part) => part.length === first?.length && part.length > 1);
     if (!fitting || new Set(chosen.map((part) => part.at(-1))).size < threshold) continue;
-    // It takes no Buffer and no view of another class.
-    const copies = chosen.map((part) => Uint8Array.from(part));
-    try {
-      yield await combine(copies);
-    } finally {
-      for (const copy of copies) copy.fill(0);
-    }
+    yield await combineShares(chosen);
   }
 }
 

@@ -4,7 +4,7 @@ import { defined } from '../../core/defined.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { OpenPgp, PublicKeyFacts } from '../../core/openpgp/openpgp.ts';
 import { sha256 } from '../shares/envelope.ts';
-import { epochOf, type EpochView, type Wallet } from '../shares/epochs.ts';
+import type { EpochView, Wallet } from '../shares/epochs.ts';
 import { withOwnShare } from '../shares/own-share.ts';
 import { hashCustodians } from '../shares/pinned-wallet.ts';
 import type { Node } from '../shares/ports.ts';
@@ -52,9 +52,6 @@ export async function createBackup(
 ): Promise<Backup> {
   const { openpgp } = tools;
   const keys = await loadCustodianKeys(config, tools);
-  const statements = (await node.store.statements()).filter(
-    (one) => (one.kind === 'staged' || one.kind === 'commit') && epochOf(wallet, one) === epoch.epoch,
-  );
   const random = randomFillSync(new Uint8Array(PASSPHRASE_BYTES));
   const passphrase = toHex(random);
   const pieces = await splitPassphrase(random, keys.length, config.threshold).finally(() => random.fill(0));
@@ -86,7 +83,7 @@ export async function createBackup(
       threshold: config.threshold,
       custodians,
       madeFor: hashCustodians(config),
-      statements,
+      statements: [...epoch.record],
     };
     (await openBackup(openpgp, manifest, shares, pieces.slice(-config.threshold))).fill(0);
     const { text, signature } = await signStatement(

@@ -1,8 +1,8 @@
-import { combine, split } from 'shamir-secret-sharing';
 import { pieceName } from '../../config/wallet-backup.ts';
 import { QuorateError } from '../../core/errors.ts';
 import type { OpenPgp } from '../../core/openpgp/openpgp.ts';
 import { Secret } from '../../core/secret.ts';
+import { combineShares, splitSecret } from '../../core/shamir.ts';
 import { utf8OrBytes, wordIn } from '../../core/text.ts';
 import { assertSaltedShare, sha256 } from '../shares/envelope.ts';
 import { invalidBackup, type Manifest, type ManifestCustodian, SHARES_FILE } from './manifest.ts';
@@ -18,7 +18,7 @@ const DIGITS = new TextEncoder().encode('0123456789abcdef');
 
 /** The caller wipes the pieces. */
 export async function splitPassphrase(bytes: Uint8Array, count: number, threshold: number): Promise<Secret[]> {
-  return (await split(bytes, count, threshold)).map((share) => {
+  return (await splitSecret(bytes, count, threshold)).map((share) => {
     try {
       return toHex(share, true);
     } finally {
@@ -109,7 +109,7 @@ export async function openBackup(
   pieces: readonly Secret[],
 ): Promise<Uint8Array> {
   const decoded = pieces.flatMap((piece) => decodePiece(piece) ?? []);
-  const bytes = await combine(decoded).finally(() => {
+  const bytes = await combineShares(decoded).finally(() => {
     for (const one of decoded) one.fill(0);
   });
   const passphrase = toHex(bytes);

@@ -1,9 +1,8 @@
-import { isQuorateError, type QuorateError } from '../../core/errors.ts';
 import { verifyCommitment } from '../shares/commitment.ts';
 import { assertSaltedShare, sealSalted, SHARE, withoutSalt } from '../shares/envelope.ts';
 import { type EpochView, viewOf, type Wallet } from '../shares/epochs.ts';
 import { committedEpoch, conflict, rememberCommitted, stateOf } from '../shares/node-state.ts';
-import { committedHeader, publishAcknowledged, readOwnHeader, reportReadable } from '../shares/own-share.ts';
+import { committedHeader, findLoss, publishAcknowledged, readOwnHeader, reportReadable } from '../shares/own-share.ts';
 import type { Node } from '../shares/ports.ts';
 import { earlierShare, stage } from '../shares/stage.ts';
 import { signStatement } from '../shares/statement.ts';
@@ -47,22 +46,8 @@ export async function inspectRestore(wallet: Wallet, node: Node, signed: SignedM
   return { committed, isInStore, isPresent: again !== undefined && (await canRead(wallet, node, again)) };
 }
 
-/** A restore also repairs an envelope that was overwritten or damaged. */
-const DAMAGE: readonly QuorateError['code'][] = [
-  'share-undecryptable',
-  'share-invalid',
-  'statement-invalid',
-  'epoch-conflict',
-];
-
 async function canRead(wallet: Wallet, node: Node, epoch: EpochView): Promise<boolean> {
-  try {
-    await readOwnHeader(wallet, node, epoch);
-    return true;
-  } catch (error) {
-    if (isQuorateError(error) && DAMAGE.includes(error.code)) return false;
-    throw error;
-  }
+  return (await findLoss(wallet, node, epoch)) === undefined;
 }
 
 /**

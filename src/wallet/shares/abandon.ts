@@ -1,13 +1,7 @@
-import {
-  ABANDONED,
-  type EpochView,
-  isHopeless,
-  previousEpoch,
-  viewOf,
-  type Wallet,
-  type WalletView,
-} from './epochs.ts';
-import { conflict, followed, publish, rememberCommitted, stateOf } from './node-state.ts';
+import { isChecked } from './commitment.ts';
+import type { Header } from './envelope.ts';
+import { ABANDONED, describeSet, type EpochView, isHopeless, viewOf, type Wallet, type WalletView } from './epochs.ts';
+import { conflict, followed, lastSigned, publish, rememberCommitted, stateOf } from './node-state.ts';
 import { destroyEpoch, findLoss, heldEpochs, publishAcknowledged, reportReadable } from './own-share.ts';
 import type { Node, NodeState } from './ports.ts';
 import { statementText } from './statement.ts';
@@ -45,18 +39,17 @@ export function abandon(wallet: Wallet, node: Node, epoch: number): Promise<'epo
  */
 export async function abandonEpoch(wallet: Wallet, node: Node, view: WalletView, epoch: number): Promise<void> {
   const state = await stateOf(node);
-  const { decided } = state;
-  const here = decided?.epoch === epoch ? decided.decision : undefined;
-  const signed = view.epochs.get(epoch)?.votes.has(node.name) === true;
-  if (epoch <= state.committed || signed || (here !== undefined && here !== 'abandoned')) {
+  const signed = lastSigned(state);
+  if (epoch <= state.committed || epoch === signed || view.epochs.get(epoch)?.votes.has(node.name) === true) {
     throw conflict(wallet, epoch, 'this node has already signed its commit record, which cannot be undone');
   }
-  if (decided !== undefined && decided.epoch > epoch) throw conflict(wallet, epoch, 'a later epoch is in progress');
+  if (signed > epoch) throw conflict(wallet, epoch, 'a later epoch is in progress');
   const open = findOpenVote(node.name, state, view);
-  if (open !== undefined && open < epoch) {
-    throw conflict(wallet, epoch, `epoch ${open}, which this node has signed, is in progress`);
+  if (open !== undefined) throw conflict(wallet, epoch, `epoch ${open}, which this node has signed, is in progress`);
+  // The decision for a later epoch already keeps the node from signing this one.
+  if ((state.decided?.epoch ?? 0) <= epoch) {
+    await node.state.write({ ...state, decided: { epoch, decision: 'abandoned' }, ...(signed > 0 && { signed }) });
   }
-  await node.state.write({ ...state, decided: { epoch, decision: 'abandoned' } });
   await publish(node, 'abandoned', statementText(ABANDONED, { wallet: wallet.name, epoch }));
   await destroyEpoch(node, epoch);
 }
@@ -79,28 +72,46 @@ export async function discardDeadEpochs(
   view: WalletView,
 ): Promise<number | undefined> {
   const current = view.epochs.get(view.committed);
-  const previous = current === undefined ? 0 : previousEpoch(current);
-  const { decided } = state;
+  const previous = current?.previous ?? 0;
+  const signed = lastSigned(state);
   const open = findOpenVote(node.name, state, view);
   for (const epoch of await heldEpochs(node)) {
     if (epoch === view.committed || epoch <= previous) continue;
     const known = view.epochs.get(epoch);
-    const own = decided?.epoch === epoch ? decided.decision : undefined;
     if (epoch < view.committed) {
       await destroyEpoch(node, epoch);
       continue;
     }
-    if (known?.votes.has(node.name) === true || (own !== undefined && own !== 'abandoned')) continue;
+    if (known?.votes.has(node.name) === true || epoch === signed) continue;
     if (known?.abandoned.has(node.name) === true) {
       await destroyEpoch(node, epoch);
       continue;
     }
-    const hopeless = own === 'abandoned' || (known !== undefined && isOver(known, node.name, view.committed));
-    if (!hopeless || (decided?.epoch ?? 0) > epoch || (open ?? epoch) < epoch) continue;
+    const isDead =
+      epoch <= (state.decided?.epoch ?? 0) ||
+      (known !== undefined && (isOver(known, node.name, view.committed) || isMoved(known, node.name, view)));
+    if (!isDead || signed > epoch || open !== undefined) continue;
     await abandonEpoch(wallet, node, view, epoch);
     return epoch;
   }
   return undefined;
+}
+
+/** Whether the node has staged the share of this run again, under a later number. */
+function isMoved({ epoch, staged }: EpochView, node: string, { epochs }: WalletView): boolean {
+  const header = staged.get(node)?.header;
+  if (header === undefined || !namesRun(header)) return false;
+  return [...epochs.values()].some((later) => {
+    const again = later.staged.get(node)?.header;
+    return (
+      later.epoch > epoch && again !== undefined && !isHopeless(later) && describeSet(again) === describeSet(header)
+    );
+  });
+}
+
+/** Whether a header tells its run from all others. Without that, the shares of two runs look the same. */
+export function namesRun({ run, from, scheme }: Header): boolean {
+  return (run ?? from) !== undefined || isChecked(scheme);
 }
 
 /** The epoch whose commit record this node has signed, if that can still be completed. */

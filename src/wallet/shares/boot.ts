@@ -3,15 +3,7 @@ import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { type CommitmentCheck, verifyCommitment } from './commitment.ts';
 import { challengeOf, missingBackups, publishConfirmed, unconfirmedNodes } from './confirmation.ts';
 import type { Header } from './envelope.ts';
-import {
-  allAcknowledged,
-  type EpochView,
-  previousEpoch,
-  type Published,
-  viewOf,
-  type Wallet,
-  type WalletView,
-} from './epochs.ts';
+import { allAcknowledged, type EpochView, type Published, viewOf, type Wallet, type WalletView } from './epochs.ts';
 import { followed, rememberCommitted, requireCommitted, stateOf } from './node-state.ts';
 import { publishAcknowledged, withOwnShare } from './own-share.ts';
 import type { Node, NodeState } from './ports.ts';
@@ -76,7 +68,7 @@ export async function bootNode(wallet: Wallet, node: Node, missing: MissingState
 }
 
 function epochBefore({ epochs }: WalletView, current: EpochView): EpochView | undefined {
-  const before = epochs.get(previousEpoch(current));
+  const before = epochs.get(current.previous);
   return before?.commit === undefined ? undefined : before;
 }
 

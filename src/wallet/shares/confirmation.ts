@@ -8,7 +8,6 @@ import {
   type Evidence,
   isHopeless,
   isLost,
-  previousEpoch,
   type Wallet,
   type WalletView,
 } from './epochs.ts';
@@ -40,7 +39,7 @@ export function lostNodes(wallet: Wallet, epoch: EpochView): string[] {
 
 /** The nodes that still keep the epoch before `current`. */
 export function keepingNodes(wallet: Wallet, view: WalletView, current: EpochView): string[] {
-  const previous = previousEpoch(current);
+  const { previous } = current;
   const retired = view.epochs.get(previous)?.retired;
   return previous === 0 ? [] : [...wallet.nodes.keys()].filter((node) => retired?.has(node) !== true).sort();
 }

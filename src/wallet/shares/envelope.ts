@@ -2,7 +2,15 @@ import { createHash, randomBytes } from 'node:crypto';
 import * as v from 'valibot';
 import { QuorateError } from '../../core/errors.ts';
 import { type Opener, sealTo } from './hpke.ts';
-import { base64Schema, epochSchema, hashSchema, nameSchema, readStatement, statementText } from './statement.ts';
+import {
+  base64Schema,
+  epochSchema,
+  hashSchema,
+  nameSchema,
+  readSigned,
+  type Signed,
+  statementText,
+} from './statement.ts';
 
 /** The commitment schemes whose shares quorate checks itself; any other name is for a verifier program. */
 export const schemeSchema = v.pipe(v.string(), v.regex(/^[a-z0-9][a-z0-9.-]{0,31}$/));
@@ -98,8 +106,8 @@ export async function sealSalted(salted: Uint8Array, header: Header, key: string
  * @returns the salt and the share, which the caller wipes.
  * @throws QuorateError `statement-invalid`, `share-undecryptable`, `share-invalid` (its hash does not fit).
  */
-export async function openSalted(text: string, opener: Opener): Promise<Uint8Array> {
-  const { header, key, enc, ciphertext } = readStatement(SHARE, text);
+export async function openSalted(envelope: Signed, opener: Opener): Promise<Uint8Array> {
+  const { header, key, enc, ciphertext } = readSigned(SHARE, envelope);
   if (key !== opener.key) {
     throw new QuorateError('share-undecryptable', 'the key share was encrypted for another key', {
       hint: `It is of ${header.wallet}, epoch ${header.epoch}. Check that this is the right node, with that epoch's key.`,

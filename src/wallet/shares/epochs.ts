@@ -8,7 +8,6 @@ import {
   isSignedWith,
   nameSchema,
   readSigned,
-  readStatement,
   type Signed,
   signedSchema,
 } from './statement.ts';
@@ -171,6 +170,10 @@ export interface EpochView {
   readonly contradicted: ReadonlySet<string>;
   /** The commit record that all nodes signed, where it exists. More statements never undo it. */
   readonly commit?: string;
+  /** The committed epoch that this one follows; 0 for a first epoch, and for one without a commit record. */
+  readonly previous: number;
+  /** The signed statements that make up the staged shares and the commit record. */
+  readonly record: readonly Published[];
 }
 
 export interface WalletView {
@@ -187,6 +190,17 @@ export interface WalletView {
  * @throws QuorateError `epoch-conflict` when every node signed two commit records of one epoch.
  */
 export function viewOf(wallet: Wallet, statements: readonly Published[]): WalletView {
+  const known = views.get(statements);
+  if (known?.wallet === wallet) return known.view;
+  const view = evaluate(wallet, statements);
+  views.set(statements, { wallet, view });
+  return view;
+}
+
+/** A store returns the same list while nothing changes, and a waiting node evaluates it at every step. */
+const views = new WeakMap<readonly Published[], { readonly wallet: Wallet; readonly view: WalletView }>();
+
+function evaluate(wallet: Wallet, statements: readonly Published[]): WalletView {
   const epochs = new Map<number, Draft>();
   let rejected = 0;
   for (const one of statements) {
@@ -210,11 +224,6 @@ export function isLost({ readable }: EpochView, node: string): boolean {
 /** Whether no honest node signs the epoch's commit record any more: a node abandoned it, or contradicted itself. */
 export function isHopeless({ commit, abandoned, contradicted }: EpochView): boolean {
   return commit === undefined && (abandoned.size > 0 || contradicted.size > 0);
-}
-
-/** The committed epoch that this one follows; 0 for a first epoch, and for one without a commit record. */
-export function previousEpoch({ commit }: EpochView): number {
-  return commit === undefined ? 0 : readStatement(COMMIT, commit).previous;
 }
 
 /** The values that all shares of one epoch have in common, as a text that can be compared. */
@@ -272,16 +281,19 @@ interface Draft extends EpochView {
   readonly confirmed: Map<string, Evidence>;
   readonly backups: Map<string, BackupReport[]>;
   readonly readable: Map<string, { sequence: number; readable: boolean }>;
+  readonly record: Published[];
   /** Statements that count only if they name the epoch's commit record. */
   readonly pending: { readonly commit: string; readonly apply: () => void }[];
   /** All that a node staged, by text. */
   readonly stagings: Map<string, Map<string, Staged>>;
   commit?: string;
+  previous: number;
 }
 
 function newDraft(epoch: number): Draft {
   return {
     epoch,
+    previous: 0,
     staged: new Map(),
     votes: new Map(),
     abandoned: new Set(),
@@ -292,23 +304,25 @@ function newDraft(epoch: number): Draft {
     confirmed: new Map(),
     backups: new Map(),
     readable: new Map(),
+    record: [],
     pending: [],
   };
 }
 
 /** The epoch that a statement is about; undefined where no pinned node of the wallet signed it, or it makes no sense. */
 export function epochOf(wallet: Wallet, one: Published): number | undefined {
-  const drafts = new Map<number, Draft>();
-  return accept(wallet, one, drafts) ? [...drafts.keys()][0] : undefined;
+  const subject = readSubject(one);
+  if (subject?.wallet !== wallet.name || (subject.node ?? one.node) !== one.node) return undefined;
+  return isSignedByNode(wallet, KINDS[one.kind].format, one, subject.epoch) ? subject.epoch : undefined;
 }
 
 function accept(wallet: Wallet, one: Published, epochs: Map<number, Draft>): boolean {
-  const subject = readSubject(one);
-  if (subject?.wallet !== wallet.name || (subject.node ?? one.node) !== one.node) return false;
-  if (!isSignedByNode(wallet, KINDS[one.kind].format, one, subject.epoch)) return false;
-  const draft = epochs.get(subject.epoch) ?? newDraft(subject.epoch);
-  epochs.set(subject.epoch, draft);
+  const epoch = epochOf(wallet, one);
+  if (epoch === undefined) return false;
+  const draft = epochs.get(epoch) ?? newDraft(epoch);
+  epochs.set(epoch, draft);
   take(one, draft);
+  if (one.kind === 'staged' || one.kind === 'commit') draft.record.push(one);
   return true;
 }
 
@@ -367,11 +381,15 @@ function take(one: Published, draft: Draft): void {
 
 function settle(wallet: Wallet, draft: Draft): void {
   const nodes = [...wallet.nodes.keys()].sort();
-  const texts = new Set([...draft.votes.values()].flatMap((signed) => [...signed]));
-  const decided = [...texts].filter((text) => {
-    if (!nodes.every((node) => draft.votes.get(node)?.has(text) === true)) return false;
-    const names = readStatement(COMMIT, text).staged.map(({ node }) => node);
-    return JSON.stringify(names) === JSON.stringify(nodes); // else it is of another set of nodes
+  const votes = new Map(draft.record.flatMap((one) => (one.kind === 'commit' ? [[one.text, one]] : [])));
+  const decided = [...votes.values()].filter((one) => {
+    if (!nodes.every((node) => draft.votes.get(node)?.has(one.text) === true)) return false;
+    // A record that names other nodes is of another wallet with the same name.
+    return (
+      readSigned(COMMIT, one)
+        .staged.map(({ node }) => node)
+        .join() === nodes.join()
+    );
   });
   if (decided.length > 1) {
     throw conflict(
@@ -381,13 +399,15 @@ function settle(wallet: Wallet, draft: Draft): void {
       'Do not start the nodes: either all their states were rolled back, or all their keys were stolen.',
     );
   }
-  const [text] = decided;
-  if (text !== undefined) {
-    draft.commit = text;
-    const hash = hashOf(text);
+  const [vote] = decided;
+  const record = vote && readSigned(COMMIT, vote);
+  if (vote !== undefined) {
+    draft.commit = vote.text;
+    draft.previous = record?.previous ?? 0;
+    const hash = hashOf(vote.text);
     for (const { commit, apply } of draft.pending) if (commit === hash) apply();
   }
-  const named = new Map(text === undefined ? [] : readStatement(COMMIT, text).staged.map((s) => [s.node, s.envelope]));
+  const named = new Map(record?.staged.map(({ node, envelope }) => [node, envelope]));
   for (const [node, stagings] of draft.stagings) {
     const all = [...stagings.values()];
     const staged = all.find(({ envelope }) => envelope === named.get(node)) ?? all[0];

@@ -5,7 +5,7 @@ import * as v from 'valibot';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { exclusively } from '../../core/files/exclusively.ts';
 import { fileError } from '../../core/files/file-faults.ts';
-import { createWhole, readSecretFile, readText, replaceFile, syncFolder } from '../../core/files/files.ts';
+import { createWhole, ifThere, readSecretFile, readText, replaceFile, syncFolder } from '../../core/files/files.ts';
 import { type Opener, openerFromPem } from './hpke.ts';
 import type { NodeKeys, NodeState, NodeStateFile } from './ports.ts';
 import { absentSigner, type Signer, signerFromPem } from './signing.ts';
@@ -13,11 +13,12 @@ import { absentSigner, type Signer, signerFromPem } from './signing.ts';
 /**
  * A node's own folder, 0700, on the node's own disk and in no backup that leaves it: its signing key, and for each
  * wallet the keys of its epochs and its state.
- *   signing.key   WALLET.epoch-3.key   WALLET.state.json   WALLET.lock.… (while a process is at its state)
+ *   signing.key   WALLET.epoch-3.key   WALLET.state.json   WALLET.commit.json   WALLET.lock.… (while a process is at its state)
  */
 
 /** For another process of this node to be done with a wallet's state, in milliseconds. */
 const PATIENCE = 120_000;
+const MAX_RECORD_BYTES = 2 << 20;
 const PKCS8 = { type: 'pkcs8', format: 'pem' } as const;
 const SIGNING_KEY = 'signing.key';
 /** What systemd calls the signing key where it brings that to the node's unit. */
@@ -28,6 +29,7 @@ const stateSchema = v.strictObject({
   decided: v.exactOptional(
     v.strictObject({ epoch: v.pipe(v.number(), v.integer(), v.minValue(1)), decision: v.string() }),
   ),
+  signed: v.exactOptional(v.pipe(v.number(), v.integer(), v.minValue(1))),
   booted: v.exactOptional(v.pipe(v.number(), v.integer(), v.minValue(1))),
 });
 
@@ -122,6 +124,7 @@ export async function fileKeys(home: string, wallet: string, credentials?: strin
 /** What this node must not forget of one wallet. */
 export function stateFile(home: string, wallet: string): NodeStateFile {
   const file = join(home, `${wallet}.state.json`);
+  const recordFile = join(home, `${wallet}.commit.json`);
   return {
     read: async () => {
       const text = await readText(file).catch((error: unknown) => {
@@ -131,6 +134,16 @@ export function stateFile(home: string, wallet: string): NodeStateFile {
       return text === undefined ? undefined : readState(file, text);
     },
     write: (state) => replaceFile(file, `${JSON.stringify(state)}\n`),
+    readRecord: async () => {
+      const text = await ifThere(readText(recordFile, MAX_RECORD_BYTES));
+      const { publishedSchema } = await import('./epochs.ts');
+      const result = v.safeParse(v.pipe(v.string(), v.parseJson(), v.array(publishedSchema)), text ?? '[]');
+      if (result.success) return result.output;
+      throw new QuorateError('file-invalid', `${recordFile} is not a valid commit record`, {
+        hint: 'Use the copy of another node, or restore a backup, which has one too.',
+      });
+    },
+    writeRecord: (record) => replaceFile(recordFile, `${JSON.stringify(record)}\n`),
     exclusively: (work) => exclusively(join(home, `${wallet}.lock`), { patience: PATIENCE, busy }, work),
   };
 }

@@ -1,5 +1,5 @@
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
-import { allAcknowledged, epochOf, previousEpoch, type Published, viewOf, type Wallet } from './epochs.ts';
+import { allAcknowledged, epochOf, type Published, viewOf, type Wallet } from './epochs.ts';
 
 type Lists = readonly (readonly Published[])[];
 /** Signed statements by what they state: two signatures of one node under one text are one statement. */
@@ -80,7 +80,7 @@ function firstNeeded(wallet: Wallet, statements: readonly Published[]): number {
       .filter((one) => allAcknowledged(wallet, one))
       .toSorted((a, b) => b.epoch - a.epoch);
     const [last] = acknowledged;
-    return last === undefined ? 0 : previousEpoch(last);
+    return last?.previous ?? 0;
   } catch (error) {
     // Every node signed two records of one epoch: all of it is kept, for people to find out why.
     if (isQuorateError(error, 'epoch-conflict')) return 0;

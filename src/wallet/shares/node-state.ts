@@ -38,7 +38,9 @@ export function followed(wallet: Wallet, state: NodeState, view: WalletView): Wa
     });
   }
   throw new QuorateError('epoch-stale', what, {
-    hint: 'The store was rolled back. Restore the commit record with quorate shares refresh, and find out who did it.',
+    hint:
+      'The store was rolled back; find out who did it. An operator restores the commit record with quorate shares ' +
+      `refresh. If no store has it: quorate shares refresh ${wallet.name} --node NODE --republish`,
   });
 }
 
@@ -67,9 +69,14 @@ export function requireCommitted(wallet: Wallet, view: WalletView): EpochView {
  * need every node, so no two honest ones ever go different ways. When a threshold of nodes has acknowledged the earlier
  * one, an honest one is among them, which never signs the later one.
  */
-function follows(wallet: Wallet, { committed, decided }: NodeState, one: EpochView): boolean {
+function follows(wallet: Wallet, state: NodeState, one: EpochView): boolean {
   if (one.commit === undefined) return false;
-  return one.epoch <= committed || one.epoch >= (decided?.epoch ?? 0) || one.acknowledged.size >= wallet.threshold;
+  return one.epoch <= state.committed || one.epoch >= lastSigned(state) || one.acknowledged.size >= wallet.threshold;
+}
+
+/** The last epoch whose commit record the node has decided to sign; 0 when there is none since the committed one. */
+export function lastSigned({ decided, signed = 0 }: NodeState): number {
+  return decided === undefined || decided.decision === 'abandoned' ? signed : decided.epoch;
 }
 
 /**
@@ -85,8 +92,30 @@ export async function rememberCommitted(wallet: Wallet, node: Node, current: Epo
       hint: 'Try again.',
     });
   }
-  const beyond = state?.decided !== undefined && state.decided.epoch > epoch ? { decided: state.decided } : {};
+  const { decided, signed = 0 } = state ?? {};
+  const beyond = {
+    ...(decided !== undefined && decided.epoch > epoch && { decided }),
+    ...(signed > epoch && { signed }),
+  };
+  // The node with the last signature sees the record before any other store has it, and never goes back behind it.
+  await node.state.writeRecord(current.record);
   await node.state.write({ committed: epoch, ...beyond });
+}
+
+/**
+ * Writes the node's own copy of the commit record into its store, for the case that no store has it any more.
+ * @throws QuorateError `epoch-stale` when the node has no copy; `statement-invalid`.
+ */
+export async function republishRecord(wallet: Wallet, node: Node): Promise<number> {
+  const record = await node.state.readRecord();
+  const { committed } = viewOf(wallet, record);
+  if (committed === 0) {
+    throw new QuorateError('epoch-stale', `${node.name} has no copy of a commit record of ${wallet.name}`, {
+      hint: 'Run this on another node, or restore a snapshot of a cluster from after the last refresh.',
+    });
+  }
+  await node.store.publish(record);
+  return committed;
 }
 
 /** What this node may not do, or cannot. */

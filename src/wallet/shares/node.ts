@@ -1,3 +1,4 @@
+import { QuorateError } from '../../core/errors.ts';
 import { discardDeadEpochs, isOver } from './abandon.ts';
 import { hasAutomaticEvidence, isGoingBack, lostNodes, missingBackups, unconfirmedNodes } from './confirmation.ts';
 import { hashOf } from './envelope.ts';
@@ -7,7 +8,6 @@ import {
   commitOf,
   type EpochView,
   isLost,
-  previousEpoch,
   viewOf,
   type Wallet,
   type WalletView,
@@ -16,6 +16,7 @@ import { conflict, followed, publish, rememberCommitted, stateOf } from './node-
 import { findLoss, publishAcknowledged, readOwnHeader, reportReadable } from './own-share.ts';
 import type { Node, NodeState } from './ports.ts';
 import { checkOwnShare, confirmUnattended, publishBackup, retire } from './retire.ts';
+import { joinLaterEpoch } from './stage.ts';
 import { readStatement, statementText } from './statement.ts';
 import { assertWalletKey } from './wallet-key.ts';
 
@@ -36,7 +37,16 @@ export type Pending = 'staging' | 'signatures' | 'acknowledgements' | 'backups' 
 /** The step that a node took, or the statements of other nodes that it waits for. */
 export type Advance =
   | {
-      readonly did: 'signed' | 'acknowledged' | 'backed up' | 'confirmed' | 'retired' | 'abandoned' | 'lost' | 'found';
+      readonly did:
+        | 'staged'
+        | 'signed'
+        | 'acknowledged'
+        | 'backed up'
+        | 'confirmed'
+        | 'retired'
+        | 'abandoned'
+        | 'lost'
+        | 'found';
       readonly epoch: number;
     }
   | { readonly did: 'nothing'; readonly waitsFor: Pending | undefined };
@@ -53,10 +63,12 @@ export function advance(wallet: Wallet, node: Node): Promise<Advance> {
     const current = view.epochs.get(view.committed);
     const followedNow = current && (await follow(wallet, node, state, current));
     if (followedNow !== undefined) return followedNow;
+    const joined = await joinLaterEpoch(wallet, node, state, view);
+    if (joined !== undefined) return { did: 'staged', epoch: joined };
     const abandoned = await discardDeadEpochs(wallet, node, state, view);
     if (abandoned !== undefined) return { did: 'abandoned', epoch: abandoned };
     if (current !== undefined && (await retire(wallet, node, view, current))) {
-      return { did: 'retired', epoch: previousEpoch(current) };
+      return { did: 'retired', epoch: current.previous };
     }
     // Signing comes before the backup and the verifier, whose failure must not block the way out of a bad epoch.
     const next = await signNext(wallet, node, await stateOf(node), view);
@@ -118,8 +130,16 @@ async function signCommit(
   if (decided !== undefined && (decided.epoch > epoch || (decided.epoch === epoch && decided.decision !== decision))) {
     throw conflict(wallet, epoch, 'this node has already made another decision');
   }
+  // The decision is final, and its signature may be out already. Holding it back now would block every later epoch.
+  if (decided?.epoch === epoch) return publish(node, 'commit', text);
   if (readStatement(COMMIT, text).previous !== state.committed) {
     throw conflict(wallet, epoch, `it does not follow epoch ${state.committed}, which this node uses`);
+  }
+  const loss = await findLoss(wallet, node, next);
+  if (loss !== undefined) {
+    throw new QuorateError(loss.code, loss.message, {
+      hint: `This epoch is not committed. Abandon it: quorate shares refresh ${wallet.name} --node ${node.name} --abandon ${epoch}`,
+    });
   }
   await assertWalletKey(wallet, view, await readOwnHeader(wallet, node, next));
   await checkOwnShare(wallet, node, next);

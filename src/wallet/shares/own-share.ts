@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
-import { isQuorateError, QuorateError } from '../../core/errors.ts';
+import { type ErrorCode, isQuorateError, QuorateError } from '../../core/errors.ts';
 import { hashOf, type Header, openSalted, SHARE, withoutSalt } from './envelope.ts';
 import {
   ACKNOWLEDGED,
@@ -8,13 +8,12 @@ import {
   type EpochView,
   isLost,
   isSignedByNode,
-  previousEpoch,
   READABLE,
   type Wallet,
 } from './epochs.ts';
 import { conflict, publish } from './node-state.ts';
 import type { Node } from './ports.ts';
-import { readStatement, type Signed, statementText } from './statement.ts';
+import { readSigned, readStatement, type Signed, statementText } from './statement.ts';
 
 /** A node's share after decryption. */
 export interface OwnShare {
@@ -46,11 +45,11 @@ export async function withOwnShare<T>(
       hint: await recoveryHint(wallet, node, epoch, envelope === undefined),
     });
   }
-  const { header } = readStatement(SHARE, envelope.text);
+  const { header } = readSigned(SHARE, envelope);
   if (typeof epoch !== 'number' && !isCommittedEnvelope(wallet, epoch, envelope, header)) {
     throw conflict(wallet, number, `the stored share of ${node.name} does not match the commit record`);
   }
-  const salted = await openSalted(envelope.text, opener);
+  const salted = await openSalted(envelope, opener);
   try {
     return await use({ header, envelope: hashOf(envelope.text), salted, share: withoutSalt(salted) });
   } finally {
@@ -63,6 +62,9 @@ export function readOwnHeader(wallet: Wallet, node: Node, epoch: number | EpochV
   return withOwnShare(wallet, node, epoch, ({ header }) => header);
 }
 
+/** The errors for a share that is missing, overwritten or damaged, unlike those for a server or HSM that is offline. */
+const LOSSES: readonly ErrorCode[] = ['share-undecryptable', 'share-invalid', 'statement-invalid', 'epoch-conflict'];
+
 /** The reason why the node's share is lost; undefined when it can be read. Other errors are thrown. */
 export async function findLoss(
   wallet: Wallet,
@@ -73,7 +75,7 @@ export async function findLoss(
     await readOwnHeader(wallet, node, epoch);
     return undefined;
   } catch (error) {
-    if (isQuorateError(error, 'share-undecryptable')) return error;
+    if (isQuorateError(error) && LOSSES.includes(error.code)) return error;
     throw error;
   }
 }
@@ -105,7 +107,7 @@ export function committedHeader(wallet: Wallet, epoch: EpochView, node: string):
 export async function ownEnvelope(wallet: Wallet, node: Node, epoch: number): Promise<Signed | undefined> {
   const [one] = await node.store.envelopes([epoch]);
   if (one === undefined) return undefined;
-  const { header } = readStatement(SHARE, one.text);
+  const { header } = readSigned(SHARE, one);
   const isOwn = one.node === node.name && header.node === node.name && header.wallet === wallet.name;
   if (isOwn && isSignedByNode(wallet, SHARE.format, one, epoch)) return one;
   throw new QuorateError('statement-invalid', `the share of ${node.name} in the store was not signed by ${node.name}`, {
@@ -152,7 +154,7 @@ export async function reportReadable(wallet: Wallet, node: Node, view: EpochView
 
 /** Names only the ways that can work for this wallet. */
 async function recoveryHint(wallet: Wallet, node: Node, epoch: number | EpochView, inStore: boolean): Promise<string> {
-  const previous = typeof epoch === 'number' ? 0 : previousEpoch(epoch);
+  const previous = typeof epoch === 'number' ? 0 : epoch.previous;
   const ways = [
     ...(wallet.backups?.has(node.name) === true ? ['Restore it from its backup: quorate shares restore.'] : []),
     ...((await node.keys.epochs()).includes(previous)

@@ -34,6 +34,8 @@ export interface NodeState {
     /** SHA-256 of the commit record that it signs, or `abandoned`. */
     readonly decision: string;
   };
+  /** The last uncommitted epoch that this node signed, once an abandonment has taken its place in `decided`. */
+  readonly signed?: number;
   /** The unconfirmed epoch that a boot has handed over. Without that, a test signature was made with older shares. */
   readonly booted?: number;
 }
@@ -43,6 +45,9 @@ export interface NodeStateFile {
   read(): Promise<NodeState | undefined>;
   /** On disk when it returns: the old state or the new one after a crash, never half of either. */
   write(state: NodeState): Promise<void>;
+  /** The node's copy of the committed epoch's record; empty where it has none. */
+  readRecord(): Promise<readonly Published[]>;
+  writeRecord(record: readonly Published[]): Promise<void>;
   /**
    * Runs `work` while no other process of this node is at such work for the wallet: what it reads is still so when it
    * writes, and what it decides nobody else decides otherwise. Not to be nested.

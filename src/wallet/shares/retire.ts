@@ -16,7 +16,6 @@ import {
   type BackupReport,
   type EpochView,
   type Evidence,
-  previousEpoch,
   RETIRED,
   type Wallet,
   type WalletView,
@@ -157,7 +156,7 @@ export async function publishBackup(node: Node, report: BackupReport): Promise<v
  * @returns whether it did.
  */
 export async function retire(wallet: Wallet, node: Node, view: WalletView, current: EpochView): Promise<boolean> {
-  const previous = previousEpoch(current);
+  const { previous } = current;
   if (previous === 0 || isGoingBack(view) || lostNodes(wallet, current).length > 0) return false;
   if (unconfirmedNodes(wallet, view, current).length > 0 || missingBackups(wallet, current).length > 0) return false;
   // A restored disk or store can have brought back an epoch that was retired.

@@ -1,7 +1,7 @@
 import { timingSafeEqual } from 'node:crypto';
 import { defined } from '../../core/defined.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
-import { abandonEpoch, findOpenVote, isOver } from './abandon.ts';
+import { abandonEpoch, findOpenVote, isOver, namesRun } from './abandon.ts';
 import { type CommitmentCheck, verifyCommitment } from './commitment.ts';
 import { assertShareSize, type Header, sealShare, SHARE } from './envelope.ts';
 import { describeSet, emptyEpoch, isHopeless, STAGED, viewOf, type Wallet, type WalletView } from './epochs.ts';
@@ -69,6 +69,38 @@ export function stageKept(wallet: Wallet, node: Node, from: number, epoch?: numb
   });
 }
 
+/**
+ * Moves this node's staged share to the later number that another node chose for the same run. Nodes choose different
+ * numbers when an earlier attempt has not reached all stores. The caller holds the node's lock.
+ * @returns the new number; undefined when there is nothing to move.
+ */
+export async function joinLaterEpoch(
+  wallet: Wallet,
+  node: Node,
+  state: NodeState,
+  view: WalletView,
+): Promise<number | undefined> {
+  const open = [...view.epochs.values()]
+    .filter(({ epoch }) => epoch > view.committed)
+    .toSorted((a, b) => b.epoch - a.epoch);
+  const [last] = open;
+  if (last === undefined || isHopeless(last) || last.staged.has(node.name)) return undefined;
+  if (last.epoch <= Math.max(state.decided?.epoch ?? 0, lastFormerEpoch(wallet))) return undefined;
+  if (findOpenVote(node.name, state, view) !== undefined) return undefined;
+  const sets = new Set([...last.staged.values()].map(({ header }) => describeSet(header)));
+  const own = open
+    .filter(({ abandoned }) => !abandoned.has(node.name))
+    .map(({ staged }) => staged.get(node.name)?.header)
+    .find((header) => header !== undefined && sets.size === 1 && sets.has(describeSet(header)));
+  if (own?.previous !== view.committed || !namesRun(own) || (await findLoss(wallet, node, own.epoch)) !== undefined)
+    return undefined;
+  const { hash: _, ...header } = own;
+  await withOwnShare(wallet, node, own.epoch, ({ share }) =>
+    store(wallet, node, view, { ...header, epoch: last.epoch }, share),
+  );
+  return last.epoch;
+}
+
 /** The share of an earlier epoch, ready to be staged again. */
 export function earlierShare({ header, share }: Pick<OwnShare, 'header' | 'share'>): NewShare {
   const { scheme, index, commitment, run } = header;
@@ -102,19 +134,22 @@ async function stageLocked(wallet: Wallet, node: Node, given: NewShare): Promise
   if (given.epoch === undefined && view.committed > 0 && (await isStored(view.committed))) {
     return { epoch: view.committed, commitment };
   }
-  const epoch = given.epoch ?? (await chooseEpoch(node, before, view, headerAt, isStored));
+  const epoch = given.epoch ?? (await chooseEpoch(wallet, node, before, view, headerAt, isStored));
   const header = headerAt(epoch);
   await assertStageable(wallet, node, before, view, epoch);
   await assertWalletKey(wallet, view, header);
   if (wallet.verifier?.readsShare === true) await node.verify?.([header], { node: node.name, share: given.share });
   await leaveLostEpoch(wallet, node, before, view);
-  if (given.epoch === undefined) await abandonEarlier(wallet, node, view, epoch);
+  if (given.epoch === undefined) assertNoOpenVote(wallet, node, before, view, epoch);
   await store(wallet, node, view, header, given.share);
+  // In this order, a node that learns of the abandonment also sees the epoch to move its share to.
+  if (given.epoch === undefined) await abandonEarlier(wallet, node, view, epoch);
   return { epoch, commitment };
 }
 
 /** The nodes choose without talking to each other: each joins the epoch of the same run, or takes the next number. */
 async function chooseEpoch(
+  wallet: Wallet,
   node: Node,
   { decided }: NodeState,
   view: WalletView,
@@ -125,6 +160,7 @@ async function chooseEpoch(
   const stored = (await node.store.headers()).map(({ epoch }) => epoch);
   const lowest = Math.max(
     view.committed + 1,
+    lastFormerEpoch(wallet) + 1,
     ...stored,
     (decided?.epoch ?? 0) + (decided?.decision === 'abandoned' ? 1 : 0),
   );
@@ -136,7 +172,11 @@ async function chooseEpoch(
     const isUsed = stored.includes(epoch) || known.staged.has(node.name) || decided?.epoch === epoch;
     if (!isUsed || (await isStored(epoch))) return epoch;
   }
-  return Math.max(view.committed, decided?.epoch ?? 0, ...numbers, ...stored) + 1;
+  return Math.max(lowest - 1, decided?.epoch ?? 0, ...numbers, ...stored) + 1;
+}
+
+function lastFormerEpoch({ formerKeys = [] }: Wallet): number {
+  return Math.max(0, ...formerKeys.map(({ lastEpoch }) => lastEpoch));
 }
 
 async function assertStageable(
@@ -156,6 +196,9 @@ async function assertStageable(
     throw conflict(wallet, epoch, `this node has not switched to epoch ${view.committed} yet: ${first}`);
   }
   if (epoch <= view.committed) throw conflict(wallet, epoch, `epoch ${view.committed} is already committed`);
+  if (epoch <= lastFormerEpoch(wallet)) {
+    throw conflict(wallet, epoch, `a former signing key counts for it; use a number above ${lastFormerEpoch(wallet)}`);
+  }
   if ((state.decided?.epoch ?? 0) > epoch) throw conflict(wallet, epoch, 'a later epoch is in progress');
   const isAbandoned = state.decided?.epoch === epoch && state.decided.decision === 'abandoned';
   if (isAbandoned || isHopeless(view.epochs.get(epoch) ?? emptyEpoch(epoch))) {
@@ -171,19 +214,17 @@ async function leaveLostEpoch(wallet: Wallet, node: Node, state: NodeState, view
   await rememberCommitted(wallet, node, current);
 }
 
+function assertNoOpenVote(wallet: Wallet, node: Node, state: NodeState, view: WalletView, epoch: number): void {
+  const open = findOpenVote(node.name, state, view);
+  if (open === undefined || open >= epoch || open <= view.committed) return;
+  throw new QuorateError('epoch-conflict', `${wallet.name}: this node has signed epoch ${open}, which is in progress`, {
+    hint: 'Finish it with quorate shares refresh on all nodes, or abandon it on a node that has not signed it.',
+  });
+}
+
 /** An earlier attempt that is still open would keep the node waiting for shares that will never come. */
 async function abandonEarlier(wallet: Wallet, node: Node, view: WalletView, epoch: number): Promise<void> {
   const state = await stateOf(node);
-  const open = findOpenVote(node.name, state, view);
-  if (open !== undefined && open < epoch) {
-    throw new QuorateError(
-      'epoch-conflict',
-      `${wallet.name}: this node has signed epoch ${open}, which is in progress`,
-      {
-        hint: 'Finish it with quorate shares refresh on all nodes, or abandon it on a node that has not signed it.',
-      },
-    );
-  }
   const earlier = [...view.epochs.values()]
     .filter((one) => one.epoch > Math.max(view.committed, state.decided?.epoch ?? 0) && one.epoch < epoch)
     .filter((one) => one.staged.has(node.name) && !one.votes.has(node.name) && !isOver(one, node.name, view.committed))

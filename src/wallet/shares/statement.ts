@@ -87,16 +87,15 @@ export async function signStatement(format: string, text: string, node: string, 
 }
 
 /** Statements are read, merged and evaluated many times: the result for each format and key is cached. */
-const answers = new WeakMap<Signed, Map<string, boolean>>();
+const answers = new WeakMap<Signed, { readonly format: string; readonly key: PinnedKey; readonly good: boolean }[]>();
 
 /** Whether `key` made the signature. A node without a key has signed nothing. */
 export function isSignedWith(format: string, signed: Signed, key: PinnedKey | undefined): boolean {
   if (key === undefined) return false;
-  const known = answers.get(signed) ?? new Map<string, boolean>();
-  answers.set(signed, known);
-  const question = `${format} ${key}`;
-  const good =
-    known.get(question) ?? verifies(key, signedBytes(format, signed.text), Buffer.from(signed.signature, 'base64'));
-  known.set(question, good);
+  const known = answers.get(signed) ?? [];
+  const answer = known.find((one) => one.format === format && one.key === key);
+  if (answer !== undefined) return answer.good;
+  const good = verifies(key, signedBytes(format, signed.text), Buffer.from(signed.signature, 'base64'));
+  answers.set(signed, [...known, { format, key, good }]);
   return good;
 }

@@ -1,14 +1,6 @@
 import { defined } from '../../core/defined.ts';
 import { hasAutomaticEvidence, keepingNodes, lostNodes, missingBackups, unconfirmedNodes } from './confirmation.ts';
-import {
-  type EpochView,
-  type Evidence,
-  isHopeless,
-  isLost,
-  previousEpoch,
-  type Wallet,
-  type WalletView,
-} from './epochs.ts';
+import { type EpochView, type Evidence, isHopeless, isLost, type Wallet, type WalletView } from './epochs.ts';
 import { findPending } from './node.ts';
 
 /** Where a wallet stands, by the statements of its nodes. */
@@ -90,7 +82,7 @@ function keptRange(wallet: Wallet, view: WalletView): WalletStatus['kept'] {
     Math.max(0, ...[...view.epochs.values()].filter(({ retired }) => retired.has(node)).map(({ epoch }) => epoch));
   const keeping = keepingNodes(wallet, view, current);
   if (keeping.length === 0) return undefined;
-  return { first: Math.min(...keeping.map(lastRetired)) + 1, last: previousEpoch(current) };
+  return { first: Math.min(...keeping.map(lastRetired)) + 1, last: current.previous };
 }
 
 export function adviceFor(wallet: Wallet, view: WalletView): Advice[] {

@@ -10,7 +10,6 @@ import {
   isHopeless,
   isLost,
   isSignedByNode,
-  previousEpoch,
   type Published,
   viewOf,
   type Wallet,
@@ -94,7 +93,7 @@ export async function verifyWallet(
 /** The committed epoch, what is on its way to be next, and the one before while it is not given up by all. */
 function relevant({ epochs, committed }: WalletView): readonly EpochView[] {
   const current = epochs.get(committed);
-  const before = current === undefined ? 0 : previousEpoch(current);
+  const before = current?.previous ?? 0;
   return [...epochs.values()]
     .filter((one) => {
       const { epoch, retired } = one;

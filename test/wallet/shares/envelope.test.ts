@@ -13,14 +13,14 @@ import {
   SHARE,
   withoutSalt,
 } from '../../../src/wallet/shares/envelope.ts';
-import { openerFromPem } from '../../../src/wallet/shares/hpke.ts';
+import { type Opener, openerFromPem } from '../../../src/wallet/shares/hpke.ts';
 import { isPinnedKey, signerFromPem } from '../../../src/wallet/shares/signing.ts';
 import { isSignedWith, readStatement, signedSchema, signStatement } from '../../../src/wallet/shares/statement.ts';
 
 const PKCS8 = { type: 'pkcs8', format: 'pem' } as const;
 const opener = openerFromPem(generateKeyPairSync('x25519').privateKey.export(PKCS8).toString());
-const openShare = async (...args: Parameters<typeof openSalted>): Promise<Uint8Array> =>
-  withoutSalt(await openSalted(...args));
+const openShare = async (text: string, key: Opener): Promise<Uint8Array> =>
+  withoutSalt(await openSalted({ node: 'north', text, signature: '' }, key));
 const header: Omit<Header, 'hash'> = {
   wallet: 'treasury',
   node: 'north',

@@ -159,7 +159,9 @@ describe('a wallet whose nodes crash and whose operators carry what they like', 
           expect(others, 'all at the same epoch').toEqual([]);
           for (const { epochs } of views) {
             const { previous } = readStatement(COMMIT, epochs.get(committed)?.commit ?? '');
-            expect(Math.min(...epochs.keys()), 'what all have left behind is dropped').toBe(previous);
+            // A node's last retirement is kept, however old.
+            const described = [...epochs.values()].filter(({ record }) => record.length > 0).map(({ epoch }) => epoch);
+            expect(Math.min(...described), 'what all have left behind is dropped').toBe(previous);
           }
           if (committed > FIRST) moved += 1;
         },

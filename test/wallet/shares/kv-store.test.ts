@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { bootNode } from '../../../src/wallet/shares/boot.ts';
-import { viewOf } from '../../../src/wallet/shares/epochs.ts';
+import { type Published, viewOf } from '../../../src/wallet/shares/epochs.ts';
 import { kvStore, statementsEntry } from '../../../src/wallet/shares/kv-store.ts';
 import { advance } from '../../../src/wallet/shares/node.ts';
 import type { Session } from '../../../src/vault/peer.ts';
@@ -25,15 +25,15 @@ it('a store that has no room for another share refuses it before it is written, 
   await put(MAX_STORED_EPOCHS + 1);
 });
 
-describe('what is read from stores again and again', () => {
-  const sessionOver = (held: { entry: object }): Session =>
-    ({
-      request: () => {
-        const body = structuredClone({ data: { data: held.entry, metadata: { version: 1 } } });
-        return Promise.resolve({ status: 200, errors: [], body });
-      },
-    }) as unknown as Session;
+const sessionOver = (held: { entry: object }): Session =>
+  ({
+    request: () => {
+      const body = structuredClone({ data: { data: held.entry, metadata: { version: 1 } } });
+      return Promise.resolve({ status: 200, errors: [], body });
+    },
+  }) as unknown as Session;
 
+describe('what is read from stores again and again', () => {
   it('is the same statement in every store, so that its signature is checked once', async () => {
     const { wallet, statements } = await committedDisk();
     const held = { entry: statementsEntry(statements) };
@@ -56,4 +56,15 @@ describe('what is read from stores again and again', () => {
     held.entry = statementsEntry(statements);
     expect(viewOf(wallet, await store.statements())).toMatchObject({ committed: 1, rejected: 0 });
   });
+});
+
+it('the stored list has only the kinds that earlier versions know, so that they can still read it', async () => {
+  const { wallet, north, move } = makeWorld(['north', 'south']);
+  for (const epoch of [1, 2]) await move(epoch);
+  const { statements } = north.disk;
+  const entry = statementsEntry(statements);
+  const kinds = (list: readonly Published[]): string[] => [...new Set(list.map(({ kind }) => kind))].sort();
+  expect(kinds(statements)).toContain('confirmed');
+  expect(kinds(JSON.parse(entry.statements) as Published[])).toEqual(['acknowledged', 'commit', 'retired', 'staged']);
+  expect(await kvStore(sessionOver({ entry }), 'mpc', wallet).statements()).toEqual(statements);
 });

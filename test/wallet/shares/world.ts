@@ -13,8 +13,9 @@ import { readSigned, type Signed } from '../../../src/wallet/shares/statement.ts
 /** What survives a crash of one node. */
 export interface Disk {
   /** As quorate.yaml describes it there. */
-  readonly wallet: Wallet;
+  wallet: Wallet;
   state: NodeState | undefined;
+  record?: readonly Published[];
   envelopes: readonly Signed[];
   statements: readonly Published[];
   keys: Map<number, string>;
@@ -138,7 +139,13 @@ export function relay(from: Disk, to: Disk): void {
   to.statements = withStatements(to.wallet, to.statements, knownFrom(to.wallet, from.statements));
 }
 
-export function nodeOver(name: string, disk: Disk, signer: Signer, crash: () => boolean): Node {
+export function nodeOver(
+  name: string,
+  disk: Disk,
+  signer: Signer,
+  crash: () => boolean,
+  { newKey, openerFor } = { newKey: encryptionPem, openerFor: openerOf },
+): Node {
   const lasting = <T>(effect: () => T): Promise<T> => {
     if (crash()) return Promise.reject(new Crash());
     const result = effect();
@@ -175,19 +182,24 @@ export function nodeOver(name: string, disk: Disk, signer: Signer, crash: () => 
         lasting(() => {
           disk.state = state;
         }),
+      readRecord: () => Promise.resolve(disk.record ?? []),
+      writeRecord: (record) =>
+        lasting(() => {
+          disk.record = record;
+        }),
       exclusively: (work) => alone(disk, work),
     },
     keys: {
       signer,
       make: async (epoch) => {
         await lasting(() => {
-          if (!disk.keys.has(epoch)) disk.keys.set(epoch, encryptionPem());
+          if (!disk.keys.has(epoch)) disk.keys.set(epoch, newKey());
         });
-        return openerOf(disk.keys.get(epoch) ?? '').key;
+        return openerFor(disk.keys.get(epoch) ?? '').key;
       },
       opener: (epoch) => {
         const key = disk.keys.get(epoch);
-        return Promise.resolve(key === undefined ? undefined : openerOf(key));
+        return Promise.resolve(key === undefined ? undefined : openerFor(key));
       },
       epochs: () => Promise.resolve([...disk.keys.keys()]),
       destroy: (epoch) =>

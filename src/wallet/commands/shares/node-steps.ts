@@ -74,7 +74,12 @@ async function conclude(
   const { wallet } = known;
   const view = followed(wallet, await stateOf(node), viewOf(wallet, await node.store.statements()));
   const isOpen = waitsFor === 'staging' || waitsFor === 'signatures';
-  if (staged !== undefined && view.committed < staged && (view.epochs.get(staged)?.abandoned.size ?? 0) > 0) {
+  if (
+    staged !== undefined &&
+    !isOpen &&
+    view.committed < staged &&
+    (view.epochs.get(staged)?.abandoned.size ?? 0) > 0
+  ) {
     throw new QuorateError(
       'epoch-conflict',
       `${wallet.name}: epoch ${staged} was abandoned, and its shares are not used`,

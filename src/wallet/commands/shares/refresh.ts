@@ -6,6 +6,7 @@ import { EXIT, type Exit, QuorateError } from '../../../core/errors.ts';
 import { abandon } from '../../shares/abandon.ts';
 import { isChecked } from '../../shares/commitment.ts';
 import { isHopeless, type Published, viewOf, type Wallet } from '../../shares/epochs.ts';
+import { republishRecord } from '../../shares/node-state.ts';
 import { relay } from '../../shares/relay.ts';
 import { statusOf } from '../../shares/status.ts';
 import {
@@ -36,6 +37,7 @@ export const command = defineCommand({
         'with --node: abandon this epoch for all nodes, if this node has not signed it; or, if it is committed, abandon this ' +
         "node's lost share of it",
     },
+    republish: { description: "with --node: put this node's copy of the commit record back, if no store has it" },
   },
   examples: [
     {
@@ -49,8 +51,8 @@ export const command = defineCommand({
   ],
   async run(context, values, [name = '']) {
     const until = deadlineOf(values.wait);
-    if (values.abandon !== undefined && values.node === undefined) {
-      throw new QuorateError('usage', '--abandon only works on a node, with --node');
+    if ((values.abandon ?? values.republish) !== undefined && values.node === undefined) {
+      throw new QuorateError('usage', '--abandon and --republish only work on a node, with --node');
     }
     if (values.next === true && (values.node !== undefined || values.wait === undefined)) {
       throw new QuorateError('usage', '--next needs --wait, and is for an operator, without --node');
@@ -61,6 +63,9 @@ export const command = defineCommand({
     const known = await nodeWallet(context, name, values);
     const node = await openNode(context, known, values);
     const done: string[] = [];
+    if (values.republish === true) {
+      context.output.say(`republished the commit record of epoch ${await republishRecord(known.wallet, node)}`);
+    }
     if (values.abandon !== undefined) {
       const epoch = wholeNumber(values.abandon, '--abandon');
       const what = await abandon(known.wallet, node, epoch);

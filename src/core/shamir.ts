@@ -1,0 +1,19 @@
+import { combine, split } from 'shamir-secret-sharing';
+
+/** Shamir's scheme over GF(2^8). A share has one byte for each byte of the secret, and then its x-coordinate. */
+
+/** The caller wipes the shares. */
+export function splitSecret(secret: Uint8Array, count: number, threshold: number): Promise<Uint8Array[]> {
+  return split(secret, count, threshold);
+}
+
+/** The caller wipes the secret. Too few shares, or wrong ones, give a wrong secret and no error. */
+export async function combineShares(shares: readonly Uint8Array[]): Promise<Uint8Array> {
+  // The library takes no Buffer, and no view of another class.
+  const copies = shares.map((share) => Uint8Array.from(share));
+  try {
+    return await combine(copies);
+  } finally {
+    for (const copy of copies) copy.fill(0);
+  }
+}

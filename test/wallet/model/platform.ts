@@ -1,0 +1,281 @@
+import { isQuorateError, QuorateError } from '../../../src/core/errors.ts';
+import type { Manifest } from '../../../src/wallet/backup/manifest.ts';
+import { restoreShare, stageBackup } from '../../../src/wallet/backup/restore.ts';
+import { bootNode, type BootedShare } from '../../../src/wallet/shares/boot.ts';
+import { hashOf } from '../../../src/wallet/shares/envelope.ts';
+import { type EpochView, epochOf, viewOf, type Wallet, type WalletView } from '../../../src/wallet/shares/epochs.ts';
+import { knownFrom, withStatements } from '../../../src/wallet/shares/merging.ts';
+import { advance } from '../../../src/wallet/shares/node.ts';
+import { withOwnShare } from '../../../src/wallet/shares/own-share.ts';
+import type { Node } from '../../../src/wallet/shares/ports.ts';
+import { confirm } from '../../../src/wallet/shares/retire.ts';
+import { stage } from '../../../src/wallet/shares/stage.ts';
+import { copyOf, Crash, type Disk, nodeOver } from '../shares/world.ts';
+import { newKey, openerFor, signChallenge, signerFor } from './fast-crypto.ts';
+
+/*
+ * A wallet in memory, with the product's own steps. A share is the text `NODE RUN`, and a threshold of shares can sign if
+ * they are of one run. Every other text is garbage.
+ */
+
+const PUBLIC_KEY = 'aa';
+const HASH = '0'.repeat(64);
+
+export interface Setup {
+  readonly nodes: readonly string[];
+  readonly threshold: number;
+  /** Without a verifier, the evidence is a test signature. */
+  readonly hasVerifier: boolean;
+  /** A verifier checks a share against its run id, so it needs one. */
+  readonly hasRunIds: boolean;
+  readonly hasBackups: boolean;
+}
+
+interface ModelBackup {
+  readonly node: string;
+  readonly epoch: number;
+  readonly manifest: Manifest;
+  readonly salted: Uint8Array;
+}
+
+/** Runs a command that may be refused or killed. @returns its error code, or `killed`; undefined when it succeeds. */
+export async function attempt(command: () => Promise<unknown>): Promise<string | undefined> {
+  try {
+    await command();
+    return undefined;
+  } catch (error) {
+    if (error instanceof Crash) return 'killed';
+    if (isQuorateError(error) && error.code !== 'bug') return error.code;
+    throw error;
+  }
+}
+
+export class Platform {
+  wallet: Wallet;
+  readonly disks = new Map<string, Disk>();
+  backups: ModelBackup[] = [];
+  /** Asked before and after every durable effect. */
+  kill: () => boolean = () => false;
+  /** The ground truth: the share that each node staged for an epoch, and the epochs that each node has switched to. */
+  readonly staged = new Map<string, string>();
+  readonly committed = new Set<string>();
+  /** The violations of the rule for destroying an epoch. */
+  readonly violations: string[] = [];
+  retirements = 0;
+  readonly setup: Setup;
+  #runs = 0;
+
+  constructor(setup: Setup) {
+    this.setup = setup;
+    this.wallet = {
+      name: 'treasury',
+      threshold: setup.threshold,
+      nodes: new Map(setup.nodes.map((name) => [name, newKey()])),
+      backups: new Map(setup.hasBackups ? setup.nodes.map((name) => [name, HASH]) : []),
+      ...(setup.hasVerifier && { verifier: { program: '/verifier', readsShare: true } }),
+    };
+    for (const name of setup.nodes) {
+      this.disks.set(name, {
+        wallet: this.wallet,
+        state: { committed: 0 },
+        envelopes: [],
+        statements: [],
+        keys: new Map(),
+      });
+    }
+  }
+
+  disk(name: string): Disk {
+    return this.disks.get(name) as Disk;
+  }
+
+  node(name: string, disk = this.disk(name)): Node {
+    const base = nodeOver(name, disk, signerFor(this.wallet.nodes.get(name) ?? ''), () => this.kill(), {
+      newKey,
+      openerFor,
+    });
+    const node: Node = {
+      ...base,
+      keys: {
+        ...base.keys,
+        destroy: (epoch) => {
+          if (this.committed.has(`${name} ${epoch}`) && disk.keys.has(epoch)) this.#checkRetirement(name, epoch);
+          return base.keys.destroy(epoch);
+        },
+      },
+      ...(this.setup.hasVerifier && { verify: verifyShare }),
+      ...(this.setup.hasBackups && { backUp: (epoch: EpochView) => this.#backUp(node, epoch) }),
+    };
+    return node;
+  }
+
+  /** The wallet by the statements of all stores. */
+  view(): WalletView {
+    return viewOf(this.wallet, knownFrom(this.wallet, ...[...this.disks.values()].map((disk) => disk.statements)));
+  }
+
+  /** Notes the epoch of each node, before a loss can hide it. */
+  observe(): void {
+    for (const [name, { state }] of this.disks) this.committed.add(`${name} ${state?.committed ?? 0}`);
+  }
+
+  relay(targets: readonly string[] = this.setup.nodes): void {
+    const known = knownFrom(this.wallet, ...[...this.disks.values()].map((disk) => disk.statements));
+    for (const disk of targets.map((name) => this.disk(name))) {
+      const isComplete = disk.statements.length === known.length && known.every((one) => disk.statements.includes(one));
+      if (!isComplete) disk.statements = withStatements(this.wallet, disk.statements, known);
+    }
+  }
+
+  newRun(): string {
+    return `run-${(this.#runs += 1)}`;
+  }
+
+  put(name: string, run: string, { garbage = false, epoch = undefined as number | undefined } = {}): Promise<unknown> {
+    return stage(this.wallet, this.node(name), {
+      share: new TextEncoder().encode(garbage ? 'error: the peer did not answer' : `${name} ${run}`),
+      scheme: 'model',
+      index: this.setup.nodes.indexOf(name),
+      commitment: [PUBLIC_KEY],
+      run: this.setup.hasRunIds ? run : undefined,
+      epoch,
+    });
+  }
+
+  /** `shares refresh --node`. @returns whether the node took a step. */
+  async refresh(name: string): Promise<boolean> {
+    const before = this.disk(name).statements;
+    await attempt(async () => {
+      for (let steps = 0; (await advance(this.wallet, this.node(name))).did !== 'nothing'; steps += 1) {
+        this.observe();
+        if (steps > 50) throw new Error(`${name} never comes to rest`);
+      }
+    });
+    this.observe();
+    return this.disk(name).statements.some((one) => !before.includes(one));
+  }
+
+  /** The nodes and the operator with `--wait`. */
+  async settle(): Promise<void> {
+    for (let isMoving = true; isMoving;) {
+      isMoving = false;
+      for (const name of this.setup.nodes) {
+        this.relay([name]);
+        if (await this.refresh(name)) isMoving = true;
+      }
+    }
+  }
+
+  /** Boots the nodes. @returns the nodes that start with a good share, by its epoch and run. */
+  async boot(names: readonly string[], { dryRun = false } = {}): Promise<{ share: BootedShare; names: string[] }[]> {
+    const groups = new Map<string, { share: BootedShare; names: string[] }>();
+    for (const name of names) {
+      await attempt(async () => {
+        const disk = dryRun ? copyOf(this.disk(name)) : this.disk(name);
+        const [share] = (await bootNode(this.wallet, this.node(name, disk))).shares;
+        const [owner, run] = new TextDecoder().decode(share.share).split(' ');
+        if (owner !== name) return;
+        const key = `${share.epoch} ${run ?? ''}`;
+        groups.set(key, { share, names: [...(groups.get(key)?.names ?? []), name] });
+      });
+    }
+    this.observe();
+    return [...groups.values()];
+  }
+
+  async canSign(): Promise<boolean> {
+    return (await this.boot(this.setup.nodes, { dryRun: true })).some(
+      ({ names }) => names.length >= this.setup.threshold,
+    );
+  }
+
+  /** Restarts the nodes. Those that can sign the challenge together confirm with that signature. */
+  async testSign(): Promise<void> {
+    for (const { share, names } of await this.boot(this.setup.nodes)) {
+      const signature = signChallenge(share.challenge, PUBLIC_KEY);
+      for (const name of names.length >= this.setup.threshold ? names : []) {
+        await attempt(() => confirm(this.wallet, this.node(name), { signature }));
+      }
+    }
+  }
+
+  findBackup(name: string, epoch: number): ModelBackup | undefined {
+    return this.backups.find((one) => one.node === name && one.epoch === epoch);
+  }
+
+  restore({ node, manifest, salted }: ModelBackup, { goBack = false } = {}): Promise<unknown> {
+    return (goBack ? stageBackup : restoreShare)(this.wallet, this.node(node), manifest, salted);
+  }
+
+  /** As the manual allows: the backups before an epoch go once all nodes have retired its predecessor. */
+  deleteOldBackups(): void {
+    const { epochs } = this.view();
+    const retired = [...epochs.values()].filter((one) => one.retired.size === this.setup.nodes.length);
+    const last = Math.max(0, ...retired.map(({ epoch }) => epoch));
+    this.backups = this.backups.filter(({ epoch }) => epoch > last);
+  }
+
+  /** A new disk has a new signing key, which the operator pins as `shares replace-key` does. */
+  replaceDisk(name: string): void {
+    const signed = [...this.disks.values()].flatMap((disk) => [...disk.statements, ...(disk.record ?? [])]);
+    const lastEpoch = Math.max(
+      ...signed.filter(({ node }) => node === name).map((one) => epochOf(this.wallet, one) ?? 0),
+      ...this.backups.map(({ epoch }) => epoch),
+    );
+    const former = { node: name, key: this.wallet.nodes.get(name) ?? '', lastEpoch };
+    const nodes = new Map(this.wallet.nodes).set(name, newKey());
+    this.wallet = { ...this.wallet, nodes, formerKeys: [...(this.wallet.formerKeys ?? []), former] };
+    Object.assign(this.disk(name), { state: { committed: 0 }, record: [], keys: new Map() });
+    for (const disk of this.disks.values()) disk.wallet = this.wallet;
+  }
+
+  /** Whether a threshold of the shares of a committed epoch are of one run. */
+  isGood(epoch: number): boolean {
+    const runs = this.setup.nodes.flatMap((name) => {
+      const [owner, run = ''] = this.staged.get(`${name} ${epoch}`)?.split(' ') ?? [];
+      return owner === name ? [run] : [];
+    });
+    return runs.some((run) => runs.filter((other) => other === run).length >= this.setup.threshold);
+  }
+
+  /** Notes the shares in the stores, whose model ciphertext is the salt and the plaintext. */
+  noteShares(): void {
+    for (const [name, { envelopes }] of this.disks) {
+      for (const { text } of envelopes) {
+        const { header, ciphertext } = JSON.parse(text) as { header: { epoch: number }; ciphertext: string };
+        this.staged.set(`${name} ${header.epoch}`, Buffer.from(ciphertext, 'base64').subarray(32).toString());
+      }
+    }
+  }
+
+  #checkRetirement(name: string, epoch: number): void {
+    this.noteShares();
+    this.retirements += 1;
+    const { state, keys } = this.disk(name);
+    const next = state?.committed ?? 0;
+    const isBackedUp =
+      !this.setup.hasBackups ||
+      this.setup.nodes.every((one) => this.backups.some((backup) => backup.node === one && backup.epoch >= next));
+    if (next <= epoch || !keys.has(next) || !this.isGood(next) || !isBackedUp) {
+      this.violations.push(`${name} destroyed epoch ${epoch} for epoch ${next}`);
+    }
+  }
+
+  async #backUp(node: Node, { epoch, commit = '', record }: EpochView): ReturnType<NonNullable<Node['backUp']>> {
+    if (this.findBackup(node.name, epoch) === undefined) {
+      const backup = await withOwnShare(this.wallet, node, epoch, ({ header, salted }) => ({
+        manifest: { header, statements: [...record] } as Manifest,
+        salted: Uint8Array.from(salted),
+      }));
+      if (this.kill()) throw new Crash();
+      this.backups.push({ node: node.name, epoch, ...backup });
+    }
+    const copies = [{ offDisk: true }];
+    return { wallet: this.wallet.name, epoch, commit: hashOf(commit), manifest: HASH, custodians: HASH, copies };
+  }
+}
+
+const verifyShare: NonNullable<Node['verify']> = ([header], { node, share }) =>
+  new TextDecoder().decode(share) === `${node} ${header?.run ?? ''}`
+    ? Promise.resolve()
+    : Promise.reject(new QuorateError('commitment-mismatch', 'not a share of this run'));
