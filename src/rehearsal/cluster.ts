@@ -1,9 +1,9 @@
 import { existsSync } from 'node:fs';
 import { mkdir, readdir, rm } from 'node:fs/promises';
-import { basename, dirname, join } from 'node:path';
+import { basename, join } from 'node:path';
 import { isQuorateError, QuorateError } from '../core/errors.ts';
 import type { Flavour } from '../vault/flavour.ts';
-import { writeKept } from './kept.ts';
+import { type KeptPeer, writeKept } from './kept.ts';
 import {
   addressOf,
   CA_FILE,
@@ -199,7 +199,13 @@ export class ThrowawayCluster {
   /** Ends all peers and leaves the folder. `start` works afterwards. */
   async stop(signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
     await this.killAll(signal);
-    await this.#releaseWatchdog();
+    await this.releaseWatchdog();
+  }
+
+  /** Stops all peers and deletes their data; their logs stay. */
+  async discard(): Promise<void> {
+    await this.stop();
+    await Promise.all(this.peers.map(({ dataFolder }) => rm(dataFolder, { recursive: true, force: true })));
   }
 
   /** Ends all peers and deletes the folder. */
@@ -217,14 +223,19 @@ export class ThrowawayCluster {
     options: { readonly gnupgHomes?: readonly string[]; readonly beside?: ThrowawayCluster } = {},
   ): Promise<string> {
     const { gnupgHomes = [], beside } = options;
-    const helpers = (beside?.peers ?? []).map((peer) => ({ ...peer, name: basename(dirname(peer.folder)) }));
-    const peers = [...this.peers, ...helpers].flatMap(({ name, address, pid, folder }) =>
+    const helpers = beside?.listRunning().map((peer) => ({ ...peer, name: basename(beside.folder) })) ?? [];
+    const peers = [...this.listRunning(), ...helpers];
+    const file = await writeKept({ folder: this.folder, peers, gnupgHomes: [...gnupgHomes] });
+    await this.releaseWatchdog();
+    await beside?.releaseWatchdog();
+    return file;
+  }
+
+  /** Describes the running peers for `writeKept`. */
+  listRunning(): KeptPeer[] {
+    return this.peers.flatMap(({ name, address, pid, folder }) =>
       pid === undefined ? [] : [{ name, address, pid, config: join(folder, PEER_FILES.config) }],
     );
-    const file = await writeKept({ folder: this.folder, peers, gnupgHomes: [...gnupgHomes] });
-    await this.#releaseWatchdog();
-    if (beside !== undefined) await beside.#releaseWatchdog();
-    return file;
   }
 
   async #spawn(process: ServerProcess): Promise<void> {
@@ -233,7 +244,8 @@ export class ThrowawayCluster {
     await process.spawn(() => this.#guard());
   }
 
-  async #releaseWatchdog(): Promise<void> {
+  /** Lets the servers outlive this process. Call `writeKept` first, or nothing can stop them. */
+  async releaseWatchdog(): Promise<void> {
     const watchdog = await this.#watchdog;
     this.#watchdog = undefined;
     this.#watchdogPid = undefined;

@@ -26,12 +26,14 @@ const schema = v.strictObject({
     }),
   ),
   gnupgHomes: v.array(v.string()),
+  /** More folders whose files are useless without the servers, including files that are written later. */
+  folders: v.optional(v.array(v.string())),
   /** The rehearsal's own files, relative to the folder, but for those of the servers and the GnuPG homes. */
   made: v.optional(v.array(v.string()), []),
 });
 
 type KeptCluster = Omit<v.InferOutput<typeof schema>, 'quorate'>;
-type KeptPeer = KeptCluster['peers'][number];
+export type KeptPeer = KeptCluster['peers'][number];
 
 /** Writes what a kept cluster consists of, with all that now lies in its folder; returns the file's path. */
 export async function writeKept(cluster: Omit<KeptCluster, 'made'>): Promise<string> {
@@ -43,8 +45,8 @@ export async function writeKept(cluster: Omit<KeptCluster, 'made'>): Promise<str
 }
 
 /** Folders in which everything belongs to the cluster, whenever it was written. */
-function ownFolders({ peers, gnupgHomes }: Omit<KeptCluster, 'made'>): ReadonlySet<string> {
-  return new Set([...peers.map(({ config }) => dirname(config)), ...gnupgHomes]);
+function ownFolders({ peers, gnupgHomes, folders = [] }: Omit<KeptCluster, 'made'>): ReadonlySet<string> {
+  return new Set([...peers.map(({ config }) => dirname(config)), ...gnupgHomes, ...folders]);
 }
 
 /** Every file and link below `folder`, but for those in the folders `without`. */

@@ -1,4 +1,4 @@
-import { copyFile, rm } from 'node:fs/promises';
+import { copyFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { remainingLogin } from '../ceremony/kinds/init/login.ts';
 import type { InitScript } from '../ceremony/kinds/init/script.ts';
@@ -92,15 +92,9 @@ export async function rehearse(options: RehearsalOptions): Promise<Rehearsal> {
   } finally {
     if (!kept || signal.aborted) {
       await made?.leave();
-      for (const one of [cluster, seals.keyService?.cluster]) await discard(one);
+      for (const one of [cluster, seals.keyService?.cluster]) await one?.discard();
     }
   }
-}
-
-/** Stops the servers and deletes their data; their logs stay. */
-async function discard(cluster: ThrowawayCluster | undefined): Promise<void> {
-  await cluster?.stop();
-  await Promise.all((cluster?.peers ?? []).map(({ dataFolder }) => rm(dataFolder, { recursive: true, force: true })));
 }
 
 async function live(

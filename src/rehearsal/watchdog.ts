@@ -61,7 +61,7 @@ export class Watchdog {
     return this.#process.pid;
   }
 
-  /** From now on exactly these processes are killed when this one ends. */
+  /** From now on exactly these processes are killed when this one ends. A negative id is a process group. */
   async guard(pids: readonly number[]): Promise<void> {
     await this.#tell(`pids ${pids.join(' ')}`);
   }
