@@ -43,7 +43,7 @@ async function rehearse(text: string, ...args: readonly string[]): Promise<Rehea
   return JSON.parse(ended.stdout) as Rehearsal;
 }
 
-const OTHER_KINDS = kindSummaries().flatMap(({ name }) => (name === 'init' ? [] : [name]));
+const OTHER_KINDS = kindSummaries().flatMap(({ name }) => (['init', 'restore-share'].includes(name) ? [] : [name]));
 
 describe('a rehearsal', { concurrent: true }, () => {
   it.each(OTHER_KINDS)('runs the template of %s to its end', async (kind) => {
@@ -55,6 +55,13 @@ describe('a rehearsal', { concurrent: true }, () => {
     expect(trials.length > 0, 'the stand-in for a new seal is tried').toBe(kind === 'migrate-seal');
     await waitUntil('nothing of it runs', () => processesNaming(`${rehearsal.directory}/`).length === 0);
   });
+});
+
+it('refuses a restore-share script, and points to the wallet scenario', async () => {
+  await writeFile(join(folder, 'restore.yaml'), (await readTemplate('restore-share')).text);
+  const ended = await quorate(['rehearse', 'restore.yaml'], { cwd: folder, env });
+  expect([ended.status, errorCode(ended)]).toEqual([1, 'usage']);
+  expect(ended.stderr).toMatch(/--scenario\s+wallet/);
 });
 
 it('migrates back from a seal that it does not have, and keeps and stops its stand-in', async () => {
