@@ -17,11 +17,11 @@ export interface ServerChoice {
 export async function chooseServer(
   { findServer }: Pick<Programs, 'findServer'>,
   env: Environment,
-  agenda: Agenda,
   wanted: Flavour | undefined,
+  agenda?: Agenda,
 ): Promise<ServerChoice> {
   if (wanted !== undefined) return { flavour: wanted, binary: await findServer(wanted) };
-  const isForVault = agenda.init['first-writes'].some(isAuditDevice);
+  const isForVault = agenda?.init['first-writes'].some(isAuditDevice) === true;
   for (const flavour of isForVault ? (['vault', 'openbao'] as const) : (['openbao', 'vault'] as const)) {
     try {
       return { flavour, binary: await findServer(flavour) };

@@ -2,7 +2,7 @@ import { mkdtemp, realpath } from 'node:fs/promises';
 import { existsSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, relative, resolve } from 'node:path';
-import { EXIT, QuorateError } from '../../core/errors.ts';
+import { EXIT, type Exit, QuorateError } from '../../core/errors.ts';
 import { readText } from '../../core/files/files.ts';
 import type { Context } from '../../cli/context.ts';
 import type { Flavour } from '../../vault/flavour.ts';
@@ -11,12 +11,17 @@ import type { MadeUpSeal } from '../seal.ts';
 import { ceremonyTools, quorateBuild } from '../../ceremony/commands/ceremony-setting.ts';
 import { defineCommand } from '../../cli/command.ts';
 
-/** `quorate rehearse`: a script against a temporary cluster on this machine. */
+/** `quorate rehearse`: a script, or the life of a wallet, on temporary clusters on this machine. */
 export const command = defineCommand({
   arguments: [
     { name: 'SCRIPT', optional: true, description: 'a script of any kind (default: the init template of quorate)' },
   ],
   options: {
+    scenario: {
+      value: 'SCENARIO',
+      choices: ['ceremony', 'wallet'],
+      description: 'what to rehearse: a ceremony (default), or an MPC wallet that loses a node and restores it',
+    },
     keep: { description: 'keep the cluster running, to practise on it' },
     stop: { value: 'DIR', description: 'stop a cluster that was kept, and delete the files of its rehearsal' },
     interactive: { description: 'enter everything yourself, as the custodians would' },
@@ -52,6 +57,10 @@ export const command = defineCommand({
       command: 'quorate rehearse --seal 2-of-3',
       text: 'practise the loss and replacement of an HSM; needs SoftHSM',
     },
+    {
+      command: 'quorate rehearse --scenario wallet',
+      text: 'generate a key on two nodes, sign, refresh, lose a node, restore it and sign again; shows every command',
+    },
     { command: 'quorate rehearse --stop /tmp/quorate-x1y2', text: 'stop a cluster that was kept' },
   ],
   async run(context, values, args) {
@@ -60,6 +69,10 @@ export const command = defineCommand({
     if (values.stop !== undefined) {
       await stop(context, resolve(cwd, values.stop));
       return EXIT.done;
+    }
+    if (values.scenario === 'wallet') {
+      assertNoCeremonyOptions({ 'SCRIPT': args[0], '--seal': values.seal, '--interactive': values.interactive });
+      return runWalletScenario(context, values);
     }
     if (values.interactive === true && !context.prompts.interactive) {
       throw new QuorateError('terminal-needed', '--interactive needs a terminal');
@@ -84,11 +97,8 @@ export const command = defineCommand({
       });
     }
     const wanted = isHsm ? 'openbao' : (values.server as Flavour | undefined);
-    const server = await chooseServer(programs, context.env, agenda, wanted);
-    const directory =
-      values.directory === undefined
-        ? await realpath(await mkdtemp(join(tmpdir(), 'quorate-rehearsal-')))
-        : resolve(cwd, values.directory);
+    const server = await chooseServer(programs, context.env, wanted, agenda);
+    const directory = await chooseDirectory(cwd, values.directory);
     const { createRoom } = await import('../../ceremony/commands/room.ts');
     const started = Date.now();
     const rehearsal = await rehearse({
@@ -121,6 +131,44 @@ export const command = defineCommand({
     return rehearsal.verified ? EXIT.done : EXIT.unverified;
   },
 });
+
+async function chooseDirectory(cwd: string, named: string | undefined): Promise<string> {
+  return named === undefined ? realpath(await mkdtemp(join(tmpdir(), 'quorate-rehearsal-'))) : resolve(cwd, named);
+}
+
+function assertNoCeremonyOptions(options: Readonly<Record<string, unknown>>): void {
+  const name = Object.keys(options).find((key) => options[key] !== undefined);
+  if (name === undefined) return;
+  throw new QuorateError('usage', `${name} cannot be used with --scenario wallet`, {
+    hint: `Leave ${name} out, or leave --scenario out to rehearse a ceremony.`,
+  });
+}
+
+async function runWalletScenario(
+  context: Context,
+  values: { readonly server?: string; readonly directory?: string; readonly keep?: boolean },
+): Promise<Exit> {
+  const { output, env, signal } = context;
+  const [{ rehearseWallet }, { renderSummary }, { chooseServer }, programs] = await Promise.all([
+    import('../wallet/rehearse.ts'),
+    import('../wallet/summary.ts'),
+    import('../server-choice.ts'),
+    context.programs(),
+  ]);
+  const server = await chooseServer(programs, env, values.server as Flavour | undefined);
+  const started = Date.now();
+  const rehearsal = await rehearseWallet({
+    directory: await chooseDirectory(context.cwd, values.directory),
+    server,
+    run: programs.run,
+    searchPath: env['PATH'],
+    keep: values.keep === true,
+    say: output.say,
+    signal,
+  });
+  output.result(rehearsal, () => renderSummary(rehearsal, Date.now() - started));
+  return rehearsal.verified ? EXIT.done : EXIT.unverified;
+}
 
 /** Ends a kept cluster. What people have put into its folder since is theirs: it goes only when they say so. */
 async function stop(context: Context, folder: string): Promise<void> {

@@ -1,0 +1,39 @@
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { QuorateError } from '../../core/errors.ts';
+import { writeExclusive } from '../../core/files/files.ts';
+import { connectPeer } from '../../vault/connect.ts';
+import { partOf } from '../../vault/responses.ts';
+import { startCluster, type ThrowawayCluster } from '../cluster.ts';
+import type { ServerChoice } from '../server-choice.ts';
+import { openSinglePeer } from '../single-peer.ts';
+import { FILES } from './cast.ts';
+
+/**
+ * Starts and unseals a node's cluster of one peer, and writes a root token for the operator into its folder.
+ * @throws QuorateError as `startCluster`; then no server is left.
+ */
+export async function startNodeCluster(
+  folder: string,
+  server: ServerChoice,
+  signal: AbortSignal,
+): Promise<ThrowawayCluster> {
+  const cluster = await startCluster({ ...server, folder, peers: 1, signal });
+  const peer = connectPeer({ name: folder, address: cluster.peers[0]?.address ?? '', ca: cluster.caFile });
+  try {
+    // The wallet's quorate.yaml describes both clusters, and a second file would mislead.
+    await rm(cluster.configFile);
+    const session = await openSinglePeer(peer, signal);
+    const created = await session.request('POST', 'auth/token/create-orphan', { policies: ['root'] });
+    session.close();
+    const token = partOf(created, 'auth')['client_token'];
+    if (typeof token !== 'string') throw new QuorateError('server-response', 'the temporary server issued no token');
+    await writeExclusive(join(cluster.folder, FILES.operatorToken), token);
+    return cluster;
+  } catch (error) {
+    await cluster.discard();
+    throw error;
+  } finally {
+    peer.close();
+  }
+}

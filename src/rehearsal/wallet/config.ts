@@ -1,0 +1,60 @@
+import { relative } from 'node:path';
+import { renderYaml } from '../../core/documents/document.ts';
+import { type MadeUpCustodian, personNamed } from '../custodians.ts';
+import { CA_FILE } from '../layout.ts';
+import { REHEARSAL_CLUSTER } from '../script.ts';
+import { BACKUP_THRESHOLD, FILES, FOLDERS, type RehearsalNode, WALLET } from './cast.ts';
+
+export interface EnrolledNode extends RehearsalNode {
+  /** The address of its cluster. */
+  readonly address: string;
+  readonly signingKey: string;
+}
+
+/** Renders the quorate.yaml that a user would write, with paths relative to `directory`. */
+export function renderWalletConfig(
+  directory: string,
+  nodes: readonly EnrolledNode[],
+  people: readonly MadeUpCustodian[],
+): string {
+  const describeCustodian = (name: string): object => {
+    const { pgpFile, fingerprint, sshFingerprint } = personNamed(people, name);
+    return { name, pgp: { file: relative(directory, pgpFile), fingerprint }, ssh: { fingerprint: sshFingerprint } };
+  };
+  const describeNode = (node: EnrolledNode): object => ({
+    'cluster': nameCluster(node),
+    'region': node.region,
+    'signing-key': node.signingKey,
+    'auth': { 'method': 'approle', 'role-id': node.name, 'secret-id-file': `${node.name}.secret-id` },
+    // Every command logs in again, and a kept rehearsal may be used for days.
+    'role': { 'method': 'approle', 'secret-id-uses': 0, 'secret-id-ttl': '0s' },
+    'backup': {
+      threshold: BACKUP_THRESHOLD,
+      copies: [`${FOLDERS.backups}/${node.name}`],
+      custodians: node.custodians.map(describeCustodian),
+    },
+  });
+  const config = {
+    clusters: Object.fromEntries(nodes.map((node) => [nameCluster(node), describeCluster(node)])),
+    wallets: {
+      [WALLET]: {
+        threshold: nodes.length,
+        nodes: Object.fromEntries(nodes.map((node) => [node.name, describeNode(node)])),
+      },
+    },
+  };
+  return renderYaml(config, { comment: 'A rehearsal: temporary clusters and made-up custodians on this machine.' });
+}
+
+/** The record of the restore names the cluster, and so shows that it is from a rehearsal. */
+function nameCluster({ region }: RehearsalNode): string {
+  return `${REHEARSAL_CLUSTER}-${region}`;
+}
+
+function describeCluster({ region, address }: EnrolledNode): object {
+  return {
+    ca: `${region}/${CA_FILE}`,
+    auth: { method: 'token-file', file: `${region}/${FILES.operatorToken}` },
+    peers: [{ name: `${region}-1`, address }],
+  };
+}

@@ -1,0 +1,101 @@
+import { type ChildProcess, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdir, symlink } from 'node:fs/promises';
+import { delimiter, join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { PACKAGE_FOLDER } from '../../core/build.ts';
+import { QuorateError } from '../../core/errors.ts';
+import { Watchdog } from '../watchdog.ts';
+import { FILES, FOLDERS } from './cast.ts';
+
+/** Waits for a line, so that no command starts before the watchdog knows its process group. */
+const GATE = 'read -r go || exit; exec </dev/null';
+
+export interface Outcome {
+  /** Null if a signal terminated the command. */
+  readonly status: number | null;
+  readonly stdout: string;
+  readonly stderr: string;
+}
+
+/**
+ * Runs command lines in the rehearsal's folder with `/bin/sh`, so that the printed lines are the ones that run. Each gets
+ * a separate process group, because a pipeline must be killed as a whole.
+ */
+export class Shell {
+  readonly #directory: string;
+  readonly #env: Readonly<Record<string, string>>;
+  readonly #watchdog: Watchdog;
+  readonly #running = new Map<ChildProcess, Promise<unknown>>();
+  #isClosed = false;
+
+  /** Links this quorate, this Node and the example node into the folder. Links also work on a `noexec` mount. */
+  static async open(directory: string, searchPath = '/usr/bin:/bin'): Promise<Shell> {
+    const bin = join(directory, FOLDERS.bin);
+    await mkdir(bin);
+    await symlink(join(PACKAGE_FOLDER, 'bin', 'quorate'), join(bin, 'quorate'));
+    await symlink(process.execPath, join(bin, 'node'));
+    await symlink(join(PACKAGE_FOLDER, 'dist', 'examples', FILES.program), join(directory, FILES.program));
+    // No other variable is inherited: the user's tokens, addresses, agents and key rings must stay out of reach.
+    const env = {
+      PATH: `${bin}${delimiter}${searchPath}`,
+      HOME: directory,
+      TMPDIR: directory,
+      QUORATE_NODE: process.execPath,
+    };
+    return new Shell(directory, env, await Watchdog.start());
+  }
+
+  private constructor(directory: string, env: Readonly<Record<string, string>>, watchdog: Watchdog) {
+    this.#directory = directory;
+    this.#env = env;
+    this.#watchdog = watchdog;
+  }
+
+  /** @throws QuorateError `cancelled` once the shell is closed; `program-failed` if no process can be started. */
+  async run(command: string): Promise<Outcome> {
+    this.#assertOpen();
+    const child = spawn('/bin/sh', ['-c', `${GATE}\n${command}`], {
+      cwd: this.#directory,
+      env: this.#env,
+      detached: true,
+    });
+    child.stdin.on('error', () => undefined);
+    const closed = once(child, 'close').catch(() => undefined);
+    if (child.pid === undefined) throw new QuorateError('program-failed', 'cannot start /bin/sh for the rehearsal');
+    this.#running.set(child, closed);
+    await this.#guard();
+    child.stdin.end('go\n');
+    const [stdout, stderr] = await Promise.all([text(child.stdout), text(child.stderr), closed]);
+    this.#running.delete(child);
+    this.#assertOpen();
+    await this.#guard();
+    return { status: child.exitCode, stdout, stderr };
+  }
+
+  /** Kills the commands that still run, and waits until they have exited. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    for (const group of this.#listGroups()) {
+      try {
+        process.kill(group, 'SIGKILL');
+      } catch {
+        // The group has just exited.
+      }
+    }
+    await Promise.all(this.#running.values());
+    await this.#watchdog.release();
+  }
+
+  #assertOpen(): void {
+    if (this.#isClosed) throw new QuorateError('cancelled', 'the rehearsal was interrupted');
+  }
+
+  #listGroups(): number[] {
+    return [...this.#running.keys()].flatMap(({ pid }) => (pid === undefined ? [] : [-pid]));
+  }
+
+  #guard(): Promise<void> {
+    return this.#watchdog.guard(this.#listGroups());
+  }
+}

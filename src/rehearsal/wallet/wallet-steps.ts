@@ -1,0 +1,122 @@
+import { randomBytes } from 'node:crypto';
+import { mkdir, readdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { QuorateError } from '../../core/errors.ts';
+import { writeExclusive } from '../../core/files/files.ts';
+import { personNamed } from '../custodians.ts';
+import { CONFIG_FILE } from '../layout.ts';
+import { BACKUP_THRESHOLD, FOLDERS, NODES, NORTH, OPERATOR, type RehearsalNode, WALLET } from './cast.ts';
+import {
+  buildBootCommand,
+  buildKeygenCommand,
+  buildNodeCommand,
+  buildRefreshCommand,
+  buildSignCommand,
+  buildSignerOptions,
+  RELAY_COMMAND,
+  selectKeyring,
+} from './commands.ts';
+import { renderWalletConfig } from './config.ts';
+import type { Scene } from './scene.ts';
+import { verifySignature } from './signature.ts';
+
+/* The steps of a wallet's normal operation. */
+
+/** Short, to keep the commands readable. */
+const MESSAGE_BYTES = 4;
+const REFRESHED_EPOCH = 2;
+
+export interface WalletSignature {
+  /** The id of the step. */
+  readonly step: string;
+  /** Hexadecimal, like the signature. */
+  readonly message: string;
+  readonly signature: string;
+  readonly verified: boolean;
+}
+
+/** @returns the node's new signing key. */
+export async function enrollNode({ transcript }: Scene, { name }: RehearsalNode): Promise<string> {
+  const output = await transcript.run(name, `quorate shares enroll ${WALLET} --home ${name}`);
+  const [, key] = /^signing-key: (\S+)$/m.exec(output) ?? [];
+  if (key === undefined) throw new QuorateError('bug', `quorate shares enroll printed no signing key for ${name}`);
+  return key;
+}
+
+export async function setUpWallet(scene: Scene): Promise<void> {
+  const { directory, addresses, people, transcript } = scene;
+  transcript.beginStep('setup', "Create each node's signing key, and its store in its own cluster");
+  const nodes = await Promise.all(
+    NODES.map(async (node) => {
+      await mkdir(join(directory, FOLDERS.backups, node.name), { recursive: true, mode: 0o700 });
+      return { ...node, address: addresses.get(node.region) ?? '', signingKey: await enrollNode(scene, node) };
+    }),
+  );
+  await writeExclusive(join(directory, CONFIG_FILE), renderWalletConfig(directory, nodes, people));
+  transcript.note(`${OPERATOR} writes ${CONFIG_FILE}: the clusters, both keys, and the custodians.`);
+  await transcript.run(OPERATOR, `quorate shares setup ${WALLET} --yes --secret-ids .`);
+}
+
+/** @returns the wallet's public key. */
+export async function generateKey(scene: Scene): Promise<string> {
+  const { transcript } = scene;
+  transcript.beginStep('keygen', 'Generate the key with FROST, and store the shares (three commands at once)');
+  await runEpoch(scene, buildKeygenCommand);
+  const publicKey = (await transcript.run(NORTH.name, buildBootCommand(NORTH, 'public-key'))).trim();
+  transcript.note(`The public key: ${publicKey}`);
+  return publicKey;
+}
+
+export async function signMessage(
+  { transcript }: Scene,
+  publicKey: string,
+  step: string,
+  title: string,
+): Promise<WalletSignature> {
+  transcript.beginStep(step, title);
+  const message = randomBytes(MESSAGE_BYTES).toString('hex');
+  const outputs = await Promise.all(
+    NODES.map((node) => transcript.run(node.name, buildSignCommand(node, message, step))),
+  );
+  const signatures = outputs.map((output) => output.trim());
+  const invalid = signatures.find((signature) => !verifySignature(publicKey, message, signature));
+  const verified = invalid === undefined;
+  transcript.note(`The signature ${verified ? 'verifies' : 'DOES NOT VERIFY'} under the public key of step 2.`);
+  return { step, message, signature: invalid ?? signatures[0] ?? '', verified };
+}
+
+export async function refreshShares(scene: Scene): Promise<void> {
+  scene.transcript.beginStep('refresh', 'Refresh the shares (three commands at once)');
+  await runEpoch(scene, (node) => buildRefreshCommand(node, 'refresh'));
+  scene.transcript.note(`Epoch ${REFRESHED_EPOCH} has new shares of the same key. The old shares are retired.`);
+}
+
+/** @returns the folder of north's backup, relative to the rehearsal's. */
+export async function backUpShares({ directory, transcript }: Scene): Promise<string> {
+  transcript.beginStep('backup', `Back up each share to ${BACKUP_THRESHOLD} of its node's 3 custodians`);
+  await Promise.all(NODES.map((node) => transcript.run(node.name, buildNodeCommand('shares backup', node))));
+  transcript.note('"shares put --wait" had already written them; this read them back.');
+  const parent = join(FOLDERS.backups, NORTH.name);
+  const name = (await readdir(join(directory, parent))).find((one) => one.includes(`-epoch-${REFRESHED_EPOCH}-`));
+  if (name === undefined) throw new QuorateError('bug', `${parent} has no backup of epoch ${REFRESHED_EPOCH}`);
+  return join(parent, name);
+}
+
+export async function drillBackup({ directory, people, transcript }: Scene, backup: string): Promise<void> {
+  transcript.beginStep('drill', 'Drill: custodians prove, each alone, that they can decrypt their piece');
+  const custodians = NORTH.custodians.slice(0, BACKUP_THRESHOLD).map((name) => personNamed(people, name));
+  const drill = `quorate shares drill ${backup}`;
+  await Promise.all(
+    custodians.map((one) =>
+      transcript.run(one.name, `${selectKeyring(directory, one)} ${drill} ${buildSignerOptions(directory, one)}`),
+    ),
+  );
+  await transcript.run(OPERATOR, drill);
+}
+
+async function runEpoch({ transcript }: Scene, buildCommand: (node: RehearsalNode) => string): Promise<void> {
+  await Promise.all([
+    ...NODES.map((node) => transcript.run(node.name, buildCommand(node))),
+    transcript.run(OPERATOR, RELAY_COMMAND),
+  ]);
+}
