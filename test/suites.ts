@@ -35,6 +35,7 @@ export function filesFor(server: ServerName): string[] {
 /** The real tests of `npm test`: the main path of each job, on OpenBao, SoftHSM2 and PostgreSQL. */
 export const MAIN = [
   'rehearsal/commands/rehearse',
+  'rehearsal/commands/wallet',
   'ceremony/kinds/init',
   'ceremony/commands/unseal',
   'ceremony/commands/drill-terminal',
