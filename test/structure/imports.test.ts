@@ -27,6 +27,7 @@ const OWNERS: Readonly<Record<string, string>> = {
   'node-vault': 'vault',
   'pkcs11js': 'hsm',
   'openpgp': 'core',
+  'shamir-secret-sharing': 'core',
   'commander': 'cli',
   'inquirer': 'cli',
   'chalk': 'cli',

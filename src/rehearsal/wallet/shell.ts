@@ -42,6 +42,7 @@ export class Shell {
       HOME: directory,
       TMPDIR: directory,
       QUORATE_NODE: process.execPath,
+      QUORATE_REHEARSAL: '1',
     };
     return new Shell(directory, env, await Watchdog.start());
   }

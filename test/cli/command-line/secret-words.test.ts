@@ -38,7 +38,7 @@ beforeAll(async () => {
     }
   };
   await load(COMMANDS);
-});
+}, 120_000); // It loads every command.
 
 function refusal(command: Command, args: readonly string[], values: Readonly<Record<string, unknown>>, others = 0) {
   try {

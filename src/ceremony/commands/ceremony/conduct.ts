@@ -84,7 +84,7 @@ export async function conduct(context: Context, options: ConductOptions): Promis
     const outcome = await startCeremony(options.loaded, setting, {
       records,
       scriptFile: options.scriptFile,
-      rehearsal: false,
+      rehearsal: context.env['QUORATE_REHEARSAL'] === '1',
       onFolder: (made) => {
         folder = made;
         options.onFolder?.(made);

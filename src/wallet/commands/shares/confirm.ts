@@ -10,7 +10,7 @@ import { committedEpoch } from '../../shares/node-state.ts';
 import type { Node } from '../../shares/ports.ts';
 import { confirm, type OfferedEvidence } from '../../shares/retire.ts';
 import { normaliseHex } from '../../shares/share-input.ts';
-import { deadlineOf, followWallet, progressExit, progressLines, waitOption } from './node-steps.ts';
+import { deadlineOf, followWallet, reportProgress, waitOption } from './node-steps.ts';
 import { nodeWallet, onNodeOptions, openNode, walletArgument } from './open-node.ts';
 import { parseEpoch } from './staged.ts';
 
@@ -61,15 +61,8 @@ export const command = defineCommand({
     const progress = await followWallet(context, known, node, until, {
       done: [`confirmed epoch ${confirmed.epoch}: ${how}`],
     });
-    const result = {
-      wallet: name,
-      node: node.name,
-      ...confirmed,
-      did: progress.did,
-      waitsFor: progress.waitsFor ?? null,
-    };
-    context.output.result(result, () => progressLines(progress));
-    return values.wait === undefined ? EXIT.done : progressExit(progress);
+    const exit = reportProgress(context, known, node, progress, confirmed);
+    return values.wait === undefined ? EXIT.done : exit;
   },
 });
 

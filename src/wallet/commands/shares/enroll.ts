@@ -37,12 +37,7 @@ export const command = defineCommand({
       'add it to this node in quorate.yaml, on every machine of the wallet:',
       `signing-key: ${signer.key}`,
     ]);
-    if (made) {
-      context.output.say(
-        'If it replaces a key of a wallet that has shares, do not edit the file. Run, as an operator:',
-      );
-      context.output.say(`  quorate shares replace-key ${wallet} --node NODE --key KEY`);
-    }
+    if (made) context.output.say('For a node that has lost its key, pin this one with quorate shares replace-key.');
     return undefined;
   },
 });

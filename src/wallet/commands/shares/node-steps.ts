@@ -30,10 +30,12 @@ export function deadlineOf(wait: string | undefined): number {
 export interface Progress {
   readonly did: readonly string[];
   readonly waitsFor: Pending | undefined;
+  /** The matters that are left for a person. */
+  readonly warnings: readonly string[];
 }
 
 /**
- * Takes the node's steps, and waits for the other nodes until the deadline. Warns of everything that is left for a person.
+ * Takes the node's steps, and waits for the other nodes until the deadline.
  * @param staged the epoch that this command has staged.
  * @throws QuorateError `epoch-conflict` when that epoch was abandoned; `share-undecryptable`; as `advance`.
  */
@@ -60,18 +62,16 @@ export async function followWallet(
       if (await changed()) break;
     }
   }
-  await conclude(context, known, node, { did, waitsFor }, staged);
-  return { did, waitsFor };
+  return { did, waitsFor, warnings: await conclude(wallet, node, { did, waitsFor }, staged) };
 }
 
+/** @returns the warnings. */
 async function conclude(
-  context: Context,
-  known: KnownWallet,
+  wallet: Wallet,
   node: Node,
-  { did, waitsFor }: Progress,
+  { did, waitsFor }: Omit<Progress, 'warnings'>,
   staged: number | undefined,
-): Promise<void> {
-  const { wallet } = known;
+): Promise<string[]> {
   const view = followed(wallet, await stateOf(node), viewOf(wallet, await node.store.statements()));
   const isOpen = waitsFor === 'staging' || waitsFor === 'signatures';
   if (
@@ -92,7 +92,6 @@ async function conclude(
   const loss = current && !isOpen ? await findLoss(wallet, node, current) : undefined;
   // With a spare node, reporting the loss is a regular step towards the next epoch.
   if (loss !== undefined && (did.length === 0 || wallet.nodes.size <= wallet.threshold)) throw loss;
-  if (did.some((step) => step.startsWith('retired'))) context.output.warn(NEW_SNAPSHOT);
   // Once this node has retired the earlier epoch, the other nodes' retirements are only on their way.
   const keeps = current !== undefined && keepingNodes(wallet, view, current).includes(node.name);
   const shown = {
@@ -101,15 +100,26 @@ async function conclude(
     'share-lost': !isOpen,
     'no-evidence': false,
   };
-  for (const { code, text } of adviceFor(wallet, view)) if (shown[code]) context.output.warn(text);
+  return [
+    ...(did.some((step) => step.startsWith('retired')) ? [NEW_SNAPSHOT] : []),
+    ...adviceFor(wallet, view).flatMap(({ code, text }) => (shown[code] ? [text] : [])),
+  ];
+}
+
+/** Prints the command's result. @param more further keys for the JSON. @returns 3 while the node waits for others. */
+export function reportProgress(
+  context: Context,
+  known: KnownWallet,
+  node: Node,
+  progress: Progress,
+  more: object = {},
+): Exit {
+  const { did, waitsFor, warnings } = progress;
+  const lines = [...did, ...(waitsFor === undefined ? [] : [describeWait(waitsFor)])];
+  const result = { wallet: known.wallet.name, node: node.name, ...more, did, waitsFor: waitsFor ?? null };
+  context.output.result(result, () => (lines.length === 0 ? ['nothing to do'] : lines));
+  for (const warning of warnings) context.output.warn(warning);
   warnOfSingleLoss(context, known);
-}
-
-export function progressLines({ did, waitsFor }: Progress): string[] {
-  return [...did, ...(waitsFor === undefined ? [] : [describeWait(waitsFor)])];
-}
-
-export function progressExit({ waitsFor }: Progress): Exit {
   return waitsFor === undefined ? EXIT.done : EXIT.sealed;
 }
 

@@ -9,15 +9,7 @@ import { isHopeless, type Published, viewOf, type Wallet } from '../../shares/ep
 import { republishRecord } from '../../shares/node-state.ts';
 import { relay } from '../../shares/relay.ts';
 import { statusOf } from '../../shares/status.ts';
-import {
-  deadlineOf,
-  FIRST_PAUSE_MS,
-  followWallet,
-  longer,
-  pauseFor,
-  progressExit,
-  progressLines,
-} from './node-steps.ts';
+import { deadlineOf, FIRST_PAUSE_MS, followWallet, longer, pauseFor, reportProgress } from './node-steps.ts';
 import { nodeWallet, onNodeOptions, openNode, walletArgument } from './open-node.ts';
 import { reportStatus } from './status-report.ts';
 import { exitFor, openStores } from './stores.ts';
@@ -71,13 +63,7 @@ export const command = defineCommand({
       const what = await abandon(known.wallet, node, epoch);
       done.push(`abandoned ${what === 'share' ? 'its share of ' : ''}epoch ${epoch}`);
     }
-    const progress = await followWallet(context, known, node, until, { done });
-    const lines = progressLines(progress);
-    context.output.result(
-      { wallet: name, node: node.name, did: progress.did, waitsFor: progress.waitsFor ?? null },
-      () => (lines.length === 0 ? ['nothing to do'] : lines),
-    );
-    return progressExit(progress);
+    return reportProgress(context, known, node, await followWallet(context, known, node, until, { done }));
   },
 });
 

@@ -74,7 +74,10 @@ export const command = defineCommand({
     await rewriteFile(config.file, text);
     context.output.result({ wallet: name, node, changed: true, signingKey: key, lastEpoch }, () => [
       `${node} has a new key in quorate.yaml. The old one counts up to epoch ${lastEpoch}.`,
-      ...nextSteps(known, node).flatMap((step, at) => hangingLines(`  ${at + 1}. `, step)),
+      ...nextSteps(known, node).flatMap(([text, command], at) => [
+        ...hangingLines(`  ${at + 1}. `, text),
+        ...(command === undefined ? [] : [`       ${command}`]),
+      ]),
     ]);
     return undefined;
   },
@@ -114,16 +117,17 @@ function withNewKey(text: string, node: readonly string[], key: string, former: 
     : appendYaml(replaced, node, { 'former-signing-keys': [former] });
 }
 
-function nextSteps({ wallet, tlsRoots }: DescribedWallet, node: string): string[] {
+function nextSteps({ wallet, tlsRoots }: DescribedWallet, node: string): (readonly [text: string, command?: string])[] {
   const on = `${wallet.name} --node ${node}`;
+  const root = [`On ${node}, create its new tls-root for quorate.yaml:`, `quorate node tls ${on} --root`] as const;
   return [
-    ...(tlsRoots.has(node)
-      ? [`On ${node}, create its new tls-root for quorate.yaml: quorate node tls ${on} --root`]
-      : []),
-    'Review the file, and give it to every node and operator. Generate units and manifests again. The other nodes keep running meanwhile.',
-    `Update the stores: quorate shares refresh ${wallet.name}`,
-    `On ${node}, check its share: quorate shares verify ${on}`,
-    `If the share is lost, restore it there: quorate shares restore ${on} --backup DIR`,
-    "Refresh the shares with the MPC program, because the old disk or key may be in somebody's hands.",
+    ...(tlsRoots.has(node) ? [root] : []),
+    [
+      'Review the file, and give it to every node, operator and custodian. Generate units and manifests again. The other nodes keep running meanwhile.',
+    ],
+    ['Update the stores:', `quorate shares refresh ${wallet.name}`],
+    [`On ${node}, check its share:`, `quorate shares verify ${on}`],
+    ['If the share is lost, restore it there:', `quorate shares restore ${on} --backup DIR`],
+    ["Refresh the shares with the MPC program, because the old disk or key may be in somebody's hands."],
   ];
 }

@@ -4,7 +4,7 @@ import { wholeNumber } from '../../../cli/whole-number.ts';
 import { EXIT, type Exit, QuorateError } from '../../../core/errors.ts';
 import type { Node } from '../../shares/ports.ts';
 import { epochSchema } from '../../shares/statement.ts';
-import { deadlineOf, followWallet, progressExit, progressLines } from './node-steps.ts';
+import { deadlineOf, followWallet, reportProgress } from './node-steps.ts';
 import { warnOfSingleLoss } from './status-report.ts';
 import type { KnownWallet } from './wallet.ts';
 
@@ -40,8 +40,5 @@ export async function reportStaged(
   }
   context.output.say(line);
   const progress = await followWallet(context, known, node, deadlineOf(wait), { staged: epoch });
-  context.output.result({ ...result, did: progress.did, waitsFor: progress.waitsFor ?? null }, () =>
-    progressLines(progress),
-  );
-  return progressExit(progress);
+  return reportProgress(context, known, node, progress, result);
 }
