@@ -120,6 +120,11 @@ export async function moveTo(wallet: TestWallet, epoch: number): Promise<void> {
   throw new Error(`epoch ${epoch} is not settled`);
 }
 
+/** The options of `shares confirm` for shares that cannot sign, as those of `shareOf` cannot. */
+export function decisionWords(epoch: number): string[] {
+  return ['--without-evidence', '--epoch', epoch.toString(), '--as', 'Ann', '--reason', 'test shares'];
+}
+
 /**
  * Runs `node boot` with these words in this process, with `handed` what it would give the program.
  * For what only a program shows, run one with `--exec`.

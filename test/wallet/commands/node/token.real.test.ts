@@ -5,7 +5,7 @@ import { reseal, unsealAll } from '../../../support/cluster.ts';
 import { startCuttingProxy } from '../../../support/cutting-proxy.ts';
 import { type Ended, errorCode, startQuorate, untilSaid } from '../../../support/quorate.ts';
 import { type SoftHsm, softHsm, type SoftToken } from '../../../support/softhsm.ts';
-import { asNode, handedOver, NODES, sharedWallet } from '../../../support/wallet.ts';
+import { asNode, decisionWords, handedOver, NODES, sharedWallet } from '../../../support/wallet.ts';
 
 const shared = sharedWallet();
 let hsm: SoftHsm;
@@ -37,20 +37,25 @@ const keysOnToken = async (): Promise<string[]> => {
   return [...listed.matchAll(/Private Key Object[\s\S]*?label: +(\S+)/g)].map(([, label]) => label ?? '').sort();
 };
 
+const north = (verb: string, ...words: readonly string[]): Promise<Ended> =>
+  run(['shares', verb, 'treasury', ...onNorth(), ...words]);
+const south = (verb: string, ...words: readonly string[]): Promise<Ended> =>
+  shared().json(['shares', verb, 'treasury', ...asNode(shared().folder, 'south'), ...words]);
+
 async function move(epoch: number): Promise<void> {
-  const { folder, json } = shared();
-  const north = (verb: string, ...words: readonly string[]): Promise<Ended> =>
-    run(['shares', verb, 'treasury', ...onNorth(), ...words]);
-  const south = (verb: string, ...words: readonly string[]): Promise<Ended> =>
-    json(['shares', verb, 'treasury', ...asNode(folder, 'south'), ...words]);
+  const { folder } = shared();
   for (const [index, put] of [north, south].entries()) {
     await writeFile(join(folder, 'share'), `${index === 0 ? 'north' : 'south'} ${epoch}`, { mode: 0o600 });
     const what = ['--epoch', epoch.toString(), '--scheme', 'x', '--index', (index + 1).toString()];
     const ended = await put('put', ...what, '--share-file', 'share');
     expect(ended.status, ended.stderr).toBe(0);
   }
+  await settle();
+}
+
+async function settle(): Promise<void> {
   for (let round = 0; round < 4; round += 1) {
-    const { status } = await json(['shares', 'refresh', 'treasury']);
+    const { status } = await shared().json(['shares', 'refresh', 'treasury']);
     if (status === 0 && round > 0) return;
     for (const node of [north, south]) await node('refresh');
   }
@@ -74,8 +79,7 @@ describe('a node whose keys are in a PKCS#11 token', () => {
     expect((await readdir(home)).sort()).toEqual(['token.json', 'treasury.state.json']);
     await hsm.addToken('other');
     expect(errorCode(await enroll('--module', hsm.module, '--token', 'other'))).toBe('file-exists');
-    const north = { 'signing-key': signingKey };
-    await shared().describe({ nodes: { north } });
+    await shared().describe({ nodes: { north: { 'signing-key': signingKey } } });
     await shared().run(['shares', 'setup', 'treasury', '--yes']);
     for (const node of NODES) await shared().giveSecretId(node);
   });
@@ -85,6 +89,9 @@ describe('a node whose keys are in a PKCS#11 token', () => {
     expect(await keysOnToken()).toEqual(['quorate-node-signing', 'quorate-treasury-epoch-1']);
     await move(2);
     expect(await booted()).toEqual(['2: north 2']);
+    expect(await keysOnToken()).toContain('quorate-treasury-epoch-1');
+    for (const node of [north, south]) expect((await node('confirm', ...decisionWords(2))).status).toBe(0);
+    await settle();
     expect(await keysOnToken()).toEqual(['quorate-node-signing', 'quorate-treasury-epoch-2']);
     expect((await shared().json(['shares', 'verify', 'treasury'])).status).toBe(0);
     expect((await readdir(home)).sort()).toEqual(['token.json', 'treasury.state.json']);

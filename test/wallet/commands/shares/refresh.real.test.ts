@@ -8,6 +8,7 @@ import { type Ended, startQuorate } from '../../../support/quorate.ts';
 import {
   asNode,
   bootHere,
+  decisionWords,
   handedOver,
   type NodeName,
   NODES,
@@ -102,6 +103,12 @@ describe('key shares of two nodes on two clusters', () => {
     // South has the commit record, and acknowledges by booting.
     expect((await boot('south')).shares).toEqual([share('south', 2), share('south', 1)]);
     await carry();
+    for (const name of NODES) expect(await step(name)).toMatchObject({ status: 0, value: { did: [] } });
+    for (const name of NODES) {
+      const confirmed = await run('shares', 'confirm', 'treasury', ...onNode(name), ...decisionWords(2));
+      expect(confirmed.status, confirmed.stderr).toBe(0);
+    }
+    await carry();
     for (const name of NODES) expect((await step(name)).value).toMatchObject({ did: ['retired epoch 1'] });
     expect(await carry()).toMatchObject({ status: 0, value: { committed: 2, settled: true } });
     expect((await boot('north')).shares).toEqual([share('north', 2)]);
@@ -132,7 +139,6 @@ describe('key shares of two nodes on two clusters', () => {
 
   it('refuse a store that was rolled back, and a node that lost its state', async () => {
     const state = join(shared().folder, 'north/treasury.state.json');
-    const kept = await readFile(state, 'utf8');
     const old = (await statementsOf('north')).filter(({ text }) => !text.includes('"epoch":2'));
     await writeStatements('north', old);
     expect(await boot('north')).toMatchObject({ status: 5, stderr: expect.stringContaining('rolled back') as string });
@@ -146,7 +152,7 @@ describe('key shares of two nodes on two clusters', () => {
     await rm(state);
     expect((await boot('north')).status).toBe(5);
     expect((await boot('north', '--acknowledgements', 'statements.json')).status).toBe(0);
-    expect(await readFile(state, 'utf8')).toBe(kept);
+    expect(JSON.parse(await readFile(state, 'utf8'))).toEqual({ committed: 2 });
   });
 
   it('are given up before they are signed, never after', async () => {

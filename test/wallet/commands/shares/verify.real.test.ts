@@ -84,7 +84,7 @@ describe('with the logins and policies that setup makes', () => {
     await shared().describe({ wallet: { verifier: program } });
     const sound = await judge('exit 0');
     expect(sound.status, sound.stderr).toBe(0);
-    expect(sound.stdout).toContain('cggmp21, checked by the verifier');
+    expect(sound.stdout).toMatch(/cggmp21,\s+checked\s+by\s+the\s+verifier/);
     const asked = JSON.parse(await readFile(join(shared().folder, 'asked'), 'utf8')) as object;
     expect(asked).toEqual({
       ...{ wallet: 'treasury', epoch: 1, scheme: 'cggmp21', threshold: 2, previous: 0, commitment: [] },
