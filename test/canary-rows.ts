@@ -18,6 +18,8 @@ export interface Row {
 const row = (command: string, ...args: readonly string[]): Row => ({ command, args });
 const fed = (input: keyof Canaries, command: string, ...args: readonly string[]): Row => ({ command, args, input });
 
+const ON_SOUTH = ['treasury', '--node', 'south', '--home', 'home'];
+
 /** Every command has one at least. */
 export const ROWS: readonly Row[] = [
   row('status', '--cluster', 'dead'),
@@ -175,6 +177,24 @@ export const ROWS: readonly Row[] = [
       ...(from.endsWith(' 0') ? { input: 'share' as const } : {}),
     };
   }),
+  fed('share', 'shares put', ...ON_SOUTH, '--from-json'),
+  row('shares put', ...ON_SOUTH, '--from-json', '--share-file', 'share64'),
+  row('shares put', ...ON_SOUTH, '--from-json', '--share-file', 'record/record.jsonl'),
+  row('shares put', ...ON_SOUTH, '--from-json', '--run', 'SHARE TOKEN'),
+  row('shares confirm', ...ON_SOUTH, '--signature', 'SHARE'),
+  row('shares confirm', ...ON_SOUTH, '--signature', 'TOKEN'),
+  row('shares confirm', ...ON_SOUTH, '--without-evidence', '--epoch', '1', '--as', 'TOKEN', '--reason', 'SHARE'),
+  row('shares revert', ...ON_SOUTH, '--to', 'SHARE'),
+  row('shares revert', ...ON_SOUTH, '--to', '1', '--epoch', 'TOKEN'),
+  row('shares backup', ...ON_SOUTH, '--to', 'SHARE', '--region', 'TOKEN'),
+  row('shares drill', 'SHARE'),
+  row('shares drill', 'share', '--as', 'TOKEN', '--key', 'password'),
+  row('shares restore', ...ON_SOUTH, '--backup', 'SHARE'),
+  row('shares restore', ...ON_SOUTH, '--backup', 'record', '--share-file', 'SHARE'),
+  fed('share', 'shares restore', ...ON_SOUTH, '--backup', 'record', '--share-fd', '0'),
+  row('shares replace-key', 'treasury', '--node', 'south', '--key', 'SHARE'),
+  row('shares replace-key', 'treasury', '--node', 'TOKEN', '--key', `ed25519:${'B'.repeat(42)}A=`),
+  row('shares verify', 'treasury', '--node', 'SHARE', '--home', 'home'),
   row('shares list'),
   row('shares list', 'SHARE'),
   row('shares status', 'treasury'),
