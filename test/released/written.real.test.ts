@@ -8,7 +8,7 @@ import { renderYaml } from '../../src/core/documents/document.ts';
 import { readBlob } from '../../src/hsm/kms/messages.ts';
 import type { MadeUpCustodian } from '../../src/rehearsal/custodians.ts';
 import { atThisEnd } from '../support/at-end.ts';
-import { callPeer, initialisedCluster, temporaryFolder } from '../support/cluster.ts';
+import { callPeer, initialisedCluster, type LiveCluster, temporaryFolder } from '../support/cluster.ts';
 import { faultsOf } from '../support/completion.ts';
 import { gnupgHome } from '../support/gnupg.ts';
 import { at } from '../support/http.ts';
@@ -16,7 +16,9 @@ import { installed, launched, type Stanza } from '../support/kms.ts';
 import { type Ended, quorateHere, startQuorate } from '../support/quorate.ts';
 import { RELEASED, releasedCluster, releasedJson, type ReleasedKeys } from '../support/released.ts';
 import { opensCold, prepareRotation, restarting, underWay } from '../support/rotation.ts';
-import { asNode, handedOver, NODES, shareOf } from '../support/wallet.ts';
+import { findBackup, pieceOptions, sharedCustodians } from '../support/wallet-backup.ts';
+import { type Clusters, PUBLIC_KEY, succeed, WalletFixture } from '../support/wallet-fixture.ts';
+import { asNode, handedOver, type NodeName, NODES, shareOf } from '../support/wallet.ts';
 
 /** What the released version wrote opens whole in this one. Each test works on a copy. */
 
@@ -107,14 +109,20 @@ describe('a rotation that the released version began', () => {
 });
 
 describe('a wallet of the released version', () => {
-  it('is verified, and its nodes start with their shares', async () => {
-    const folder = await copyOf('wallet/desk');
-    const keys = releasedJson('wallet/clusters.json') as Readonly<Record<(typeof NODES)[number], ReleasedKeys>>;
+  const custodians = sharedCustodians();
+  let folder: string;
+  let wallet: WalletFixture;
+
+  beforeAll(async () => {
+    folder = await copyOf('wallet/desk');
+    const clusters: Partial<Record<NodeName, LiveCluster>> = {};
+    const keys = releasedJson('wallet/clusters.json') as Readonly<Record<NodeName, ReleasedKeys>>;
     const config = parse(await readFile(join(folder, 'quorate.yaml'), 'utf8')) as {
       readonly clusters: Record<string, { ca: string; peers: { name: string; address: string }[] }>;
     };
     for (const name of NODES) {
-      const { cluster, rootToken } = await releasedCluster(`wallet/${name}.snapshot`, keys[name]);
+      clusters[name] = await releasedCluster(`wallet/${name}.snapshot`, keys[name]);
+      const { cluster, rootToken } = clusters[name];
       // The one of then was valid for a day.
       const login = `auth/approle/role/treasury-${name}/secret-id`;
       const { body } = await callPeer(cluster, 0, 'POST', login, { token: rootToken, body: {} });
@@ -132,7 +140,10 @@ describe('a wallet of the released version', () => {
         chmod(join(one.parentPath, one.name), one.isDirectory() ? 0o700 : 0o600),
       ),
     );
+    wallet = new WalletFixture('treasury', folder, clusters as Clusters);
+  });
 
+  it('is verified, and its nodes start with their shares', async () => {
     const verified = await run(folder, 'shares', 'verify', 'treasury', '--format', 'json');
     expect(verified.status, verified.stdout + verified.stderr).toBe(0);
     for (const name of NODES) {
@@ -141,6 +152,32 @@ describe('a wallet of the released version', () => {
       expect(booted.status, booted.stderr).toBe(0);
       expect(handedOver(booted.stdout)).toEqual([`2: ${shareOf(name, 2)}`]);
     }
+  });
+
+  it('is backed up, restored, refreshed and confirmed under its released policies', async () => {
+    const { storage, nodes } = await custodians.plan();
+    const config = parse(await readFile(wallet.path('quorate.yaml'), 'utf8')) as object;
+    for (const name of NODES) Object.assign(at(config, 'wallets', 'treasury', 'nodes', name) as object, nodes[name]);
+    // Its shares were stored without a commitment.
+    Object.assign(at(config, 'wallets', 'treasury') as object, { 'public-key': PUBLIC_KEY });
+    await writeFile(wallet.path('quorate.yaml'), renderYaml(config));
+    expect(await wallet.settle()).toMatchObject({ status: 0, json: { committed: 2, advice: [] } });
+
+    const restore = async (epoch: number): Promise<string> => {
+      await wallet.loseEpochKey('north', epoch);
+      const backup = await findBackup(storage, 'north', epoch);
+      const words = wallet.words('north', 'restore', '--backup', backup, ...pieceOptions(backup, 'Anna', 'Bert'));
+      await succeed(wallet.run(words, custodians.env));
+      return (await wallet.bootShare('north')).share;
+    };
+    expect(await restore(2)).toBe(Buffer.from(shareOf('north', 2)).toString('base64'));
+
+    const shares = await wallet.commit({ scheme: 'cggmp21' });
+    for (const name of NODES) expect(await wallet.heldEpochs(name)).toEqual([2, 3]);
+    await wallet.confirm();
+    for (const name of NODES) expect(await wallet.heldEpochs(name)).toEqual([3]);
+    expect(await restore(3)).toBe(shares.north);
+    await succeed(wallet.operator('verify'));
   });
 });
 
