@@ -65,7 +65,10 @@ export function createRoom(context: Context, programs: Programs, options: RoomOp
       const file =
         issued === undefined
           ? await prompts.text("File with the share, or the custodian's PGP file (empty: neither)", { expects })
-          : await prompts.text('File with the share', { expects, initial: shownPath(context.cwd, issued) });
+          : await prompts.text(`File with the ${which.replace(/^.* /, '')}`, {
+              expects,
+              initial: shownPath(context.cwd, issued),
+            });
       if (file !== '') return { ...named, text: await readNamedFile(context, gpg, file, gpgOptions(who)) };
       if (who === undefined && (await prompts.confirm('Stop here? The ceremony can be resumed'))) return null;
     }

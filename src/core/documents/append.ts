@@ -7,6 +7,12 @@ import { QuorateError } from '../errors.ts';
  * Every line that was there stays as its author wrote it, unless the collection is written inside { } or [ ].
  */
 export function appendYaml(text: string, path: readonly string[], addition: object): string {
+  const appended = appendEntries(text, path, addition);
+  const hasOnlyCrlf = text.includes('\r\n') && !/(?<!\r)\n/.test(text);
+  return hasOnlyCrlf ? appended.replaceAll(/\r?\n/g, '\r\n') : appended;
+}
+
+function appendEntries(text: string, path: readonly string[], addition: object): string {
   const document = parse(text, { version: '1.2', schema: 'core' });
   const at = path.length === 0 ? document.contents : document.getIn(path, true);
   if (!isCollection(at) || at.range === null || at.range === undefined) {

@@ -1,6 +1,6 @@
 import { timingSafeEqual } from 'node:crypto';
 import { defined } from '../../core/defined.ts';
-import { isQuorateError, QuorateError } from '../../core/errors.ts';
+import { QuorateError } from '../../core/errors.ts';
 import { abandonEpoch, findOpenVote, isOver, namesRun } from './abandon.ts';
 import { type CommitmentCheck, verifyCommitment } from './commitment.ts';
 import { assertShareSize, type Header, sealShare, SHARE } from './envelope.ts';
@@ -124,13 +124,9 @@ async function stageLocked(wallet: Wallet, node: Node, given: NewShare): Promise
     ...defined({ run: given.run, from: given.from }),
   });
   const commitment = await verifyCommitment(headerAt(1), given.share);
-  const isStored = (epoch: number): Promise<boolean> =>
-    withOwnShare(wallet, node, epoch, (own) => isSame(own, headerAt(epoch, own.header.previous), given.share)).catch(
-      (error: unknown) => {
-        if (isQuorateError(error, 'share-undecryptable')) return false;
-        throw error;
-      },
-    );
+  const isStored = async (epoch: number): Promise<boolean> =>
+    (await findLoss(wallet, node, epoch)) === undefined &&
+    withOwnShare(wallet, node, epoch, (own) => isSame(own, headerAt(epoch, own.header.previous), given.share));
   if (given.epoch === undefined && view.committed > 0 && (await isStored(view.committed))) {
     return { epoch: view.committed, commitment };
   }

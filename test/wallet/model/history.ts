@@ -1,8 +1,10 @@
 import { abandon } from '../../../src/wallet/shares/abandon.ts';
+import { SHARE } from '../../../src/wallet/shares/envelope.ts';
 import { isHopeless, viewOf } from '../../../src/wallet/shares/epochs.ts';
 import { republishRecord } from '../../../src/wallet/shares/node-state.ts';
 import { findLoss } from '../../../src/wallet/shares/own-share.ts';
 import { stageKept } from '../../../src/wallet/shares/stage.ts';
+import { readSigned } from '../../../src/wallet/shares/statement.ts';
 import { copyOf, type Disk } from '../shares/world.ts';
 import { attempt, Platform, type Setup } from './platform.ts';
 
@@ -79,9 +81,10 @@ async function refreshAll(platform: Platform, epoch?: number): Promise<boolean> 
 }
 
 function nextFreeEpoch({ disks, wallet }: Platform): number {
-  const used = [...disks.values()].flatMap(({ state, keys, statements }) => [
+  const used = [...disks.values()].flatMap(({ state, keys, envelopes, statements }) => [
     state?.decided?.epoch ?? 0,
     ...keys.keys(),
+    ...envelopes.map((one) => readSigned(SHARE, one).header.epoch),
     ...viewOf(wallet, statements).epochs.keys(),
   ]);
   return Math.max(...used, ...(wallet.formerKeys ?? []).map(({ lastEpoch }) => lastEpoch)) + 1;

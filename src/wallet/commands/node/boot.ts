@@ -144,6 +144,10 @@ function booting(
     try {
       boot = await once();
     } catch (error) {
+      // A wrong pin for this node makes its own statements invalid, which looks like a store that was rolled back.
+      const isUnsigned = isQuorateError(error, 'epoch-stale') || isQuorateError(error, 'epoch-uncommitted');
+      const absent = keys?.keys.signer.absent;
+      if (isUnsigned && absent !== undefined) throw absent;
       if (mayPass(error) && node !== undefined) throw error;
       // Where nobody could log in, one server may be sealed and another not initialised: say what is so everywhere.
       if (isQuorateError(error, 'sealed')) throw (await notInitialised(context, known, values)) ?? error;

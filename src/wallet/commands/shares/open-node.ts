@@ -13,10 +13,13 @@ import {
   homeOf,
   knownWallet,
   type KnownWallet,
+  nodeOf,
   nodeOptions,
   type NodeValues,
   openKeys,
+  type OpenKeys,
   openStore,
+  placeOf,
   walletOptions,
 } from './wallet.ts';
 
@@ -42,8 +45,23 @@ export async function openNode(
   values: NodeValues,
   options: { readonly reading?: boolean } = {},
 ): Promise<Node> {
+  return (await prepareNode(context, known, values, options))();
+}
+
+/** As `openNode`, but the login waits for the call of the result: its token may not outlast a long input. */
+export async function prepareNode(
+  context: Context,
+  known: KnownWallet,
+  values: NodeValues,
+  options: { readonly reading?: boolean } = {},
+): Promise<() => Promise<Node>> {
+  placeOf(known, nodeOf(context, values.node));
   const keys = await openKeys(context, known, values, options);
   context.atEnd(keys.close);
+  return () => connectNode(context, known, values, keys);
+}
+
+async function connectNode(context: Context, known: KnownWallet, values: NodeValues, keys: OpenKeys): Promise<Node> {
   const node = await openStore(context, known, keys);
   const backUp: Node['backUp'] = async (epoch) => {
     const { ensureCopies } = await import('../../backup/copies.ts');

@@ -19,7 +19,7 @@ import {
 import { type NewShare, stage } from '../../shares/stage.ts';
 import { epochOption, parseEpoch, reportStaged } from './staged.ts';
 import { deadlineOf, waitOption } from './node-steps.ts';
-import { nodeWallet, onNodeOptions, openNode, walletArgument } from './open-node.ts';
+import { nodeWallet, onNodeOptions, prepareNode, walletArgument } from './open-node.ts';
 
 const options = {
   ...onNodeOptions,
@@ -67,9 +67,10 @@ export const command = defineCommand({
     const known = await nodeWallet(context, name, values);
     const described = describedBy(values);
     deadlineOf(values.wait);
+    const connect = await prepareNode(context, known, values);
     const given = await readNewShare(context, values, described);
     try {
-      const node = await openNode(context, known, values);
+      const node = await connect();
       const { epoch, commitment } = await stage(known.wallet, node, given);
       given.share.fill(0);
       const check =
