@@ -78,6 +78,10 @@ async function preflight(script: RestoreShareScript, run: PreflightRun): Promise
 
 function epochFindings(script: RestoreShareScript, { signed, committed, isInStore, isPresent }: Subject): Finding[] {
   const { epoch } = signed.manifest.header;
+  if (isPresent && epoch < committed) {
+    const next = `The other nodes go back to it too. Then run quorate shares refresh ${script.wallet} on all nodes.`;
+    return [failed('share-lost', `${script.node} has already gone back to its share of epoch ${epoch}`, next)];
+  }
   if (isPresent) {
     return [
       failed(
@@ -154,7 +158,7 @@ function readBackStep(script: RestoreShareScript): Step {
           hint: 'Find out who writes to its store, and resume the ceremony.',
         });
       }
-      const { epoch, from = epoch } = signed.manifest.header;
+      const { epoch } = signed.manifest.header;
       await run.record({
         event: 'check',
         code: READ_BACK,
@@ -164,7 +168,7 @@ function readBackStep(script: RestoreShareScript): Step {
       const { wallet, node } = script;
       run.people.say(
         script['go-back']
-          ? `  Next, every other node goes back to epoch ${from} too, with quorate shares revert or restore --go-back. ` +
+          ? `  Next, every other node goes back to epoch ${epoch} too, with quorate shares revert or restore --go-back. ` +
               `Then run quorate shares refresh ${wallet} on all nodes and as an operator.`
           : `  Next, start ${node}, sign a test message, and refresh the shares with the MPC program.`,
       );

@@ -10,6 +10,7 @@ import { hashOf } from '../shares/envelope.ts';
 import type { BackupReport, EpochView, Wallet } from '../shares/epochs.ts';
 import { hashCustodians } from '../shares/pinned-wallet.ts';
 import type { Node } from '../shares/ports.ts';
+import { publishBackup } from '../shares/retire.ts';
 import { type Backup, type BackupTools, createBackup } from './create.ts';
 import {
   MANIFEST_FILE,
@@ -44,7 +45,8 @@ type Found = { readonly folder: string } & ({ readonly backup: Backup } | { read
 
 /**
  * Makes sure that every folder of the plan holds the backup of a committed epoch, and reads each copy back. An existing
- * backup is copied rather than made again. Nothing is ever overwritten or deleted.
+ * backup is copied rather than made again. Nothing is ever overwritten or deleted. A folder that fails does not keep the
+ * others from getting their copy, which is reported before the error is thrown.
  * @throws QuorateError `file-missing`, `file-invalid`, `backup-invalid`, and as `createBackup`.
  */
 export async function ensureCopies(
@@ -53,20 +55,39 @@ export async function ensureCopies(
   epoch: EpochView,
   plan: BackupPlan,
 ): Promise<{ readonly report: BackupReport; readonly copies: readonly Copy[] }> {
+  const failures: QuorateError[] = [];
+  const noteFailure = (error: unknown): void => {
+    assertFault(error);
+    failures.push(error);
+  };
   const targets = [];
   for (const { folder, region } of plan.config.copies) {
-    const offDisk = await isOffDisk(folder, plan.home);
-    targets.push({ folder, offDisk, region, found: await findBackups(wallet, node.name, epoch, plan.config, folder) });
+    try {
+      const offDisk = await isOffDisk(folder, plan.home);
+      targets.push({
+        folder,
+        offDisk,
+        region,
+        found: await findBackups(wallet, node.name, epoch, plan.config, folder),
+      });
+    } catch (error) {
+      noteFailure(error);
+    }
   }
+  if (targets.length === 0 && failures[0] !== undefined) throw failures[0];
   const [existing] = targets.flatMap(({ found }) => found.filter((one) => 'backup' in one));
   const backup = existing?.backup ?? (await createBackup(wallet, node, epoch, plan.config, plan));
   const { hash, manifest } = backup.signed;
   const copies: Copy[] = [];
   for (const { folder: parent, offDisk, region, found } of targets) {
-    const there = found.find((one) => 'backup' in one && one.backup.signed.hash === hash)?.folder;
-    const folder = there ?? (await writeCopy(parent, backup));
-    if (there === undefined) await readBackup(wallet, folder);
-    copies.push({ folder, offDisk, ...defined({ region }), written: there === undefined });
+    try {
+      const there = found.find((one) => 'backup' in one && one.backup.signed.hash === hash)?.folder;
+      const folder = there ?? (await writeCopy(parent, backup));
+      if (there === undefined) await readBackup(wallet, folder);
+      copies.push({ folder, offDisk, ...defined({ region }), written: there === undefined });
+    } catch (error) {
+      noteFailure(error);
+    }
   }
   const report: BackupReport = {
     wallet: wallet.name,
@@ -76,7 +97,12 @@ export async function ensureCopies(
     custodians: manifest.madeFor,
     copies: copies.map(({ offDisk, region }) => ({ offDisk, ...defined({ region }) })),
   };
-  return { report, copies };
+  const [failure] = failures;
+  if (failure === undefined) return { report, copies };
+  if (copies.length === 0) throw failure;
+  await publishBackup(node, report);
+  const good = `The backup was read back from ${copies.map(({ folder }) => folder).join(', ')}.`;
+  throw new QuorateError(failure.code, failure.message, { hint: `${good} ${failure.hint ?? ''}` });
 }
 
 /** Reads the node's backups of an epoch in a folder, whole. Those for other custodians are left out. */
@@ -158,7 +184,7 @@ export async function isOffDisk(folder: string, home: string): Promise<boolean> 
   const real = await realpath(folder).catch((error: unknown) => {
     if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw fileError(folder, error);
     throw new QuorateError('file-missing', `the backup folder ${folder} does not exist`, {
-      hint: 'Mount or create it, and run the command again.',
+      hint: 'Mount its storage, or correct the path, and run quorate shares backup.',
     });
   });
   const own = await realpath(home);

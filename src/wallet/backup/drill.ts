@@ -6,7 +6,7 @@ import { ifThere, readBounded, replaceFile } from '../../core/files/files.ts';
 import { makeFolder } from '../../core/files/make-folder.ts';
 import type { SshKeygen } from '../../core/programs/ssh-keygen.ts';
 import { hashSchema } from '../shares/statement.ts';
-import type { ManifestCustodian, SignedManifest } from './manifest.ts';
+import { asWritten, type ManifestCustodian, type SignedManifest } from './manifest.ts';
 
 /** A drill is a custodian's signed word that they decrypted their piece, and that it matched the manifest. */
 
@@ -56,7 +56,7 @@ export async function readDrills(
   const names = await readdir(join(folder, DRILLS_FOLDER)).catch(() => []);
   for (const name of names.filter((one) => one.endsWith('.json') && !one.startsWith('.')).sort()) {
     const file = join(folder, DRILLS_FOLDER, name);
-    const bytes = await readBounded(file);
+    const bytes = asWritten(await readBounded(file));
     const parsed = v.safeParse(v.pipe(v.string(), v.parseJson(), drillSchema), new TextDecoder().decode(bytes));
     const checked = await ifThere(sshKeygen.check({ namespace: NAMESPACE, signature: `${file}.sig`, bytes }));
     const drill = parsed.success && parsed.output.manifest === hash ? parsed.output : undefined;

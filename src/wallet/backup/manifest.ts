@@ -1,8 +1,9 @@
 import { join } from 'node:path';
 import * as v from 'valibot';
 import { pieceName } from '../../config/wallet-backup.ts';
-import { isQuorateError, QuorateError } from '../../core/errors.ts';
+import { assertFault, isQuorateError, QuorateError } from '../../core/errors.ts';
 import { readBounded } from '../../core/files/files.ts';
+import { utf8OrBytes } from '../../core/text.ts';
 import { hashOf, headerSchema, MAX_SHARE_BYTES, sha256 } from '../shares/envelope.ts';
 import { type EpochView, isSignedByNode, publishedSchema, viewOf, type Wallet } from '../shares/epochs.ts';
 import { committedHeader } from '../shares/own-share.ts';
@@ -73,7 +74,7 @@ export async function readManifest(folder: string): Promise<SignedManifest> {
       hint: 'Name the folder of one backup. It is called WALLET-NODE-epoch-N-ID.',
     });
   });
-  const decode = (bytes: Uint8Array): string => new TextDecoder('utf-8', { ignoreBOM: true }).decode(bytes);
+  const decode = (bytes: Uint8Array): string => new TextDecoder().decode(asWritten(bytes));
   return parseManifest(decode(text), decode(await readBackupFile(folder, SIGNATURE_FILE)));
 }
 
@@ -106,7 +107,30 @@ export async function readBackupFile(folder: string, file: string, hash?: string
     throw isQuorateError(error, 'file-missing') ? invalidBackup(`${join(folder, file)} is missing`) : error;
   });
   if (hash === undefined || sha256(bytes) === hash) return bytes;
+  if (sha256(asWritten(bytes)) === hash) return asWritten(bytes);
   throw invalidBackup(`${join(folder, file)} is damaged: it does not match the manifest`);
+}
+
+/** The problems of the encrypted files in a backup's folder, one message for each. */
+export async function findDamage(folder: string, { manifest }: SignedManifest): Promise<string[]> {
+  const files = [
+    [SHARES_FILE, manifest.shares] as const,
+    ...manifest.custodians.map(({ name, encrypted }) => [pieceFile(name), encrypted] as const),
+  ];
+  const problems: string[] = [];
+  for (const [file, hash] of files) {
+    await readBackupFile(folder, file, hash).catch((error: unknown) => {
+      assertFault(error);
+      problems.push(error.message);
+    });
+  }
+  return problems;
+}
+
+/** A text file as quorate wrote it, after an archiver, mail program or editor has changed its encoding or line ends. */
+export function asWritten(bytes: Uint8Array): Uint8Array {
+  const text = new TextDecoder().decode(utf8OrBytes(bytes));
+  return new TextEncoder().encode(`${text.replaceAll(/\r\n?/g, '\n').trimEnd()}\n`);
 }
 
 export function invalidBackup(message: string, hint = 'Use another copy of the backup.'): QuorateError {

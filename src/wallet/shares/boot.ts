@@ -4,7 +4,7 @@ import { type CommitmentCheck, verifyCommitment } from './commitment.ts';
 import { challengeOf, missingBackups, publishConfirmed, unconfirmedNodes } from './confirmation.ts';
 import type { Header } from './envelope.ts';
 import { allAcknowledged, type EpochView, type Published, viewOf, type Wallet, type WalletView } from './epochs.ts';
-import { followed, rememberCommitted, requireCommitted, stateOf } from './node-state.ts';
+import { followed, missingState, rememberCommitted, requireCommitted, stateOf } from './node-state.ts';
 import { publishAcknowledged, withOwnShare } from './own-share.ts';
 import type { Node, NodeState } from './ports.ts';
 
@@ -159,13 +159,5 @@ function assumedState(wallet: Wallet, node: string, view: WalletView, missing: M
     if (agreed && known.commit === view.epochs.get(view.committed)?.commit) return { committed: seen.committed };
     if (agreed && seen.committed > view.committed) return { committed: seen.committed }; // refused as rolled back
   }
-  throw new QuorateError(
-    'state-missing',
-    `${node} has no state, so it cannot detect whether the store was rolled back`,
-    {
-      hint:
-        'On a new node, use --first-boot. On an old one, restore its state file, or get the acknowledgements of the other nodes ' +
-        '(quorate shares status --export), which must all be for the same epoch.',
-    },
-  );
+  throw missingState(node);
 }

@@ -59,12 +59,6 @@ export function isGoingBack({ epochs, committed }: WalletView): boolean {
   );
 }
 
-/** A test signature of another node. It covers every share only when a signature takes all nodes. */
-export function sharedSignature(wallet: Wallet, { confirmed }: EpochView): string | undefined {
-  if (wallet.threshold < wallet.nodes.size) return undefined;
-  return [...confirmed.values()].find((evidence) => evidence.type === 'signature')?.signature;
-}
-
 /** Whether the nodes can confirm the epoch without a person. */
 export function hasAutomaticEvidence(wallet: Wallet, epoch: EpochView): boolean {
   const [first] = epoch.staged.values();

@@ -30,6 +30,7 @@ const stateSchema = v.strictObject({
     v.strictObject({ epoch: v.pipe(v.number(), v.integer(), v.minValue(1)), decision: v.string() }),
   ),
   signed: v.exactOptional(v.pipe(v.number(), v.integer(), v.minValue(1))),
+  early: v.exactOptional(v.array(v.string())),
   booted: v.exactOptional(v.pipe(v.number(), v.integer(), v.minValue(1))),
 });
 

@@ -8,11 +8,17 @@ import { signStatement } from './statement.ts';
 export async function stateOf(node: Node): Promise<NodeState> {
   const state = await node.state.read();
   if (state !== undefined) return state;
-  throw new QuorateError(
+  throw missingState(node.name);
+}
+
+export function missingState(node: string): QuorateError {
+  return new QuorateError(
     'state-missing',
-    `${node.name} has no state, so it cannot detect whether the store was rolled back`,
+    `${node} has no state, so it cannot detect whether the store was rolled back`,
     {
-      hint: 'On a new node, use --first-boot. On an old one, restore its state file, or get the acknowledgements of the other nodes.',
+      hint:
+        'Restore its state file. Or have an operator run quorate shares status --export FILE, and start this node once with ' +
+        'quorate node boot --acknowledgements FILE. Only a node that never had a share may use --first-boot there.',
     },
   );
 }

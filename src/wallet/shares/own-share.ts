@@ -156,7 +156,9 @@ export async function reportReadable(wallet: Wallet, node: Node, view: EpochView
 async function recoveryHint(wallet: Wallet, node: Node, epoch: number | EpochView, inStore: boolean): Promise<string> {
   const previous = typeof epoch === 'number' ? 0 : epoch.previous;
   const ways = [
-    ...(wallet.backups?.has(node.name) === true ? ['Restore it from its backup: quorate shares restore.'] : []),
+    ...(wallet.backups?.has(node.name) === true
+      ? ['Restore its backup of this epoch with quorate shares restore, or else an earlier one with --go-back.']
+      : []),
     ...((await node.keys.epochs()).includes(previous)
       ? [`All nodes can go back together: quorate shares revert ${wallet.name} --to ${previous}.`]
       : []),

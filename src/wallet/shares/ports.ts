@@ -38,6 +38,8 @@ export interface NodeState {
   readonly signed?: number;
   /** The unconfirmed epoch that a boot has handed over. Without that, a test signature was made with older shares. */
   readonly booted?: number;
+  /** The hashes of the test signatures that were offered before that boot. */
+  readonly early?: readonly string[];
 }
 
 export interface NodeStateFile {

@@ -1,4 +1,4 @@
-import type { Published, Wallet } from './epochs.ts';
+import { epochOf, type Published, viewOf, type Wallet } from './epochs.ts';
 import { knownFrom, lacking } from './merging.ts';
 import type { NodeStore } from './ports.ts';
 
@@ -40,10 +40,46 @@ export async function gather(wallet: Wallet, reached: readonly Reached[]): Promi
   const lacks = new Map(
     reached.map(({ node }) => {
       const list = lists.get(node);
-      return [node, list === undefined ? undefined : lacking(wallet, list, statements)];
+      return [node, list === undefined ? undefined : lacking(wallet, list, statementsFor(node, statements))];
     }),
   );
   return { statements, lists, lacks, faults };
+}
+
+/**
+ * The statements that an operator copies into a node's store. The node's own acknowledgements are not among them: it
+ * repeats them when it has read its share, and until then their absence shows that the store was rolled back.
+ */
+export function statementsFor(node: string, statements: readonly Published[]): readonly Published[] {
+  return statements.filter((one) => one.node !== node || one.kind !== 'acknowledged');
+}
+
+/** The signs of trouble that only the single stores show, and not their union. */
+export interface StoreSigns {
+  /** The nodes whose own store lacks their acknowledgement of the committed epoch, which another store has. */
+  readonly rolledBack: readonly string[];
+  /** The nodes in whose name a store has statements that no pinned key has signed. */
+  readonly unknownSigners: readonly string[];
+}
+
+export function inspectStores(
+  wallet: Wallet,
+  { statements, lists }: Pick<Gathered, 'statements' | 'lists'>,
+): StoreSigns {
+  const { epochs, committed } = viewOf(wallet, statements);
+  const isOwnAcknowledgement = (node: string) => (one: Published) =>
+    one.kind === 'acknowledged' && one.node === node && epochOf(wallet, one) === committed;
+  const unsigned = [...lists.values()].flat().filter((one) => epochOf(wallet, one) === undefined);
+  return {
+    rolledBack: [...lists]
+      .filter(
+        ([node, list]) =>
+          epochs.get(committed)?.acknowledged.has(node) === true && !list.some(isOwnAcknowledgement(node)),
+      )
+      .map(([node]) => node)
+      .sort(),
+    unknownSigners: [...new Set(unsigned.map(({ node }) => node))].sort(),
+  };
 }
 
 /**
@@ -64,7 +100,7 @@ export async function relay(
       const lacks = gathered.lacks.get(node) ?? 0;
       if (store === undefined || faults.has(node) || lacks === 0) return;
       try {
-        await store.publish(gathered.statements);
+        await store.publish(statementsFor(node, gathered.statements));
         carried += lacks;
       } catch (error) {
         faults.set(node, error instanceof Error ? error : new Error('not written'));

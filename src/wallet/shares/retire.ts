@@ -7,10 +7,9 @@ import {
   lostNodes,
   missingBackups,
   publishConfirmed,
-  sharedSignature,
   unconfirmedNodes,
 } from './confirmation.ts';
-import type { Header } from './envelope.ts';
+import { hashOf, type Header } from './envelope.ts';
 import {
   BACKED_UP,
   type BackupReport,
@@ -71,19 +70,11 @@ export async function confirmUnattended(
 ): Promise<boolean> {
   if (!unconfirmedNodes(wallet, view, current).includes(node.name)) return false;
   if (missingBackups(wallet, current).length > 0) return false;
-  const evidence = await findEvidence(wallet, node, current);
-  if (evidence === undefined) return false;
+  const type = await checkOwnShare(wallet, node, current);
+  if (type === undefined) return false;
   await readOwnHeader(wallet, node, current);
-  await publishConfirmed(wallet, node, current, evidence);
+  await publishConfirmed(wallet, node, current, { type });
   return true;
-}
-
-async function findEvidence(wallet: Wallet, node: Node, current: EpochView): Promise<Evidence | undefined> {
-  const own = await checkOwnShare(wallet, node, current);
-  if (own !== undefined) return { type: own };
-  const signature = sharedSignature(wallet, current);
-  if (signature === undefined || (await stateOf(node)).booted !== current.epoch) return undefined;
-  return checkSignature(wallet, node, current, signature);
 }
 
 /**
@@ -122,16 +113,22 @@ async function checkSignature(wallet: Wallet, node: Node, current: EpochView, si
     );
   }
   const hasOlderShares = (await node.keys.epochs()).some((epoch) => epoch < current.epoch);
-  if (hasOlderShares && !isChecked(header.scheme) && (await stateOf(node)).booted !== current.epoch) {
-    throw new QuorateError(
-      'signature-invalid',
-      `${node.name} has not booted with epoch ${current.epoch}, so its stored share did not make this signature`,
-      {
-        hint: 'Restart the program of every node with quorate node boot, and sign the challenge again.',
-      },
-    );
-  }
+  if (hasOlderShares && !isChecked(header.scheme)) await assertMadeAfterBoot(node, current.epoch, signature);
   return { type: 'signature', algorithm, signature };
+}
+
+/** The earlier shares can sign the challenge too. A signature that was seen before the boot stays refused after it. */
+async function assertMadeAfterBoot(node: Node, epoch: number, signature: string): Promise<void> {
+  const state = await stateOf(node);
+  const { booted, early = [] } = state;
+  const hash = hashOf(signature);
+  if (booted === epoch && !early.includes(hash)) return;
+  if (!early.includes(hash)) await node.state.write({ ...state, early: [...early, hash] });
+  throw new QuorateError(
+    'signature-invalid',
+    `this signature was made before ${node.name} booted with epoch ${epoch}, so its stored share did not make it`,
+    { hint: 'Restart the program of every node with quorate node boot, and have it make a new signature.' },
+  );
 }
 
 /** The key that an epoch names counts only if the shares that would be destroyed name it too, or if it is pinned. */

@@ -2,6 +2,7 @@ import { defined } from '../../core/defined.ts';
 import { hasAutomaticEvidence, keepingNodes, lostNodes, missingBackups, unconfirmedNodes } from './confirmation.ts';
 import { type EpochView, type Evidence, isHopeless, isLost, type Wallet, type WalletView } from './epochs.ts';
 import { findPending } from './node.ts';
+import type { StoreSigns } from './relay.ts';
 
 /** Where a wallet stands, by the statements of its nodes. */
 export interface WalletStatus {
@@ -37,12 +38,31 @@ interface NodeStatus {
 
 /** Something that a person has to know or to do, with the next step. */
 export interface Advice {
-  readonly code: 'share-lost' | 'backup-missing' | 'epoch-kept' | 'no-evidence';
+  readonly code:
+    | 'share-lost'
+    | 'backup-missing'
+    | 'epoch-kept'
+    | 'no-evidence'
+    | 'attempts-differ'
+    | 'store-rolled-back'
+    | 'unknown-signer';
   readonly severity: 'open' | 'wrong';
   readonly text: string;
 }
 
-export function statusOf(wallet: Wallet, view: WalletView): WalletStatus {
+const NO_SIGNS: StoreSigns = { rolledBack: [], unknownSigners: [] };
+
+/** The view in which the share of a node with a rolled-back store counts as lost, until that node reports otherwise. */
+export function withDoubts(view: WalletView, { rolledBack }: StoreSigns): WalletView {
+  const current = view.epochs.get(view.committed);
+  if (current === undefined) return view;
+  const doubts = rolledBack.map((node) => [node, { sequence: 0, readable: false }] as const);
+  const readable = new Map([...current.readable, ...doubts.filter(([node]) => !isLost(current, node))]);
+  return { ...view, epochs: new Map(view.epochs).set(current.epoch, { ...current, readable }) };
+}
+
+export function statusOf(wallet: Wallet, stated: WalletView, signs = NO_SIGNS): WalletStatus {
+  const view = withDoubts(stated, signs);
   const epochs = [...view.epochs.values()].toSorted((a, b) => a.epoch - b.epoch);
   const current = view.epochs.get(view.committed);
   const next = epochs.find((one) => one.epoch > view.committed && !isHopeless(one) && one.staged.size > 0)?.epoch;
@@ -65,7 +85,7 @@ export function statusOf(wallet: Wallet, view: WalletView): WalletStatus {
       contradicted: where((one) => one.contradicted.has(node)),
       ...defined({ evidence: current?.confirmed.get(node) }),
     })),
-    advice: adviceFor(wallet, view),
+    advice: [...signAdvice(wallet, stated, signs), ...adviceFor(wallet, stated)],
   };
 }
 
@@ -85,9 +105,24 @@ function keptRange(wallet: Wallet, view: WalletView): WalletStatus['kept'] {
   return { first: Math.min(...keeping.map(lastRetired)) + 1, last: current.previous };
 }
 
+export function signAdvice(wallet: Wallet, { epochs, committed }: WalletView, signs: StoreSigns): Advice[] {
+  const current = epochs.get(committed);
+  const unreported = signs.rolledBack.filter((node) => current !== undefined && !isLost(current, node));
+  return [
+    ...unreported.map((node): Advice => {
+      const text = `The store of ${node} was rolled back or replaced, and may have lost its share of epoch ${committed}. Run there: quorate shares refresh ${wallet.name} --node ${node}`;
+      return { code: 'store-rolled-back', severity: 'wrong', text };
+    }),
+    ...signs.unknownSigners.map((node): Advice => {
+      const text = `Statements of ${node} are not signed by its key in quorate.yaml. If that key was edited by hand, put the old one back, and use quorate shares replace-key.`;
+      return { code: 'unknown-signer', severity: 'wrong', text };
+    }),
+  ];
+}
+
 export function adviceFor(wallet: Wallet, view: WalletView): Advice[] {
   const current = view.epochs.get(view.committed);
-  if (current === undefined) return [];
+  if (current === undefined) return attemptAdvice(wallet, view);
   const { epoch } = current;
   const kept = keptRange(wallet, view);
   const lost = lostNodes(wallet, current);
@@ -109,11 +144,29 @@ export function adviceFor(wallet: Wallet, view: WalletView): Advice[] {
     }),
     ...(kept === undefined ? [] : [keptAdvice(wallet, view, current, kept)]),
     ...decisions,
+    ...attemptAdvice(wallet, view),
   ];
 }
 
+/** Every node has staged a share, and yet no epoch has all of them: each node would wait for the others for ever. */
+function attemptAdvice(wallet: Wallet, { epochs, committed }: WalletView): Advice[] {
+  const open = [...epochs.values()].filter((one) => one.epoch > committed && !isHopeless(one) && one.staged.size > 0);
+  const allStaged = [...wallet.nodes.keys()].every((node) => open.some(({ staged }) => staged.has(node)));
+  if (!allStaged || open.some(({ staged }) => staged.size === wallet.nodes.size)) return [];
+  const numbers = open.map(({ epoch }) => epoch).sort((a, b) => a - b);
+  const text = `The nodes have staged different attempts, as epochs ${numbers.join(' and ')}. Run the refresh again on all nodes, with a run id.`;
+  return [{ code: 'attempts-differ', severity: 'open', text }];
+}
+
 function recoveryStep(wallet: Wallet, current: EpochView, node: string, kept: number | undefined): string {
-  if (current.backups.has(node)) return `Run there: quorate shares restore ${wallet.name} --node ${node} --backup DIR`;
+  const restore = `quorate shares restore ${wallet.name} --node ${node} --backup DIR`;
+  if (current.backups.has(node)) return `Run there: ${restore}`;
+  if (wallet.backups?.has(node) === true) {
+    return (
+      `With a backup of this epoch, run there: ${restore}. Without one, all nodes go back to an earlier epoch, with ` +
+      'quorate shares revert or restore --go-back.'
+    );
+  }
   if (kept !== undefined)
     return `Go back, on every node: quorate shares revert ${wallet.name} --node NODE --to ${kept}`;
   return wallet.nodes.size - lostNodes(wallet, current).length >= wallet.threshold
@@ -137,6 +190,6 @@ function keptAdvice(
       ? `Run quorate shares refresh ${wallet.name} on the nodes and as an operator.`
       : current.confirmed.size > 0
         ? `Epoch ${current.epoch} is not confirmed by ${unconfirmed.join(', ')}. Run there: ${confirm}`
-        : `Nothing shows yet that the shares of epoch ${current.epoch} can sign. Prove it with a test signature: ${confirm}`;
+        : `Nothing shows yet that the shares of epoch ${current.epoch} can sign. Prove it with a test signature: ${confirm}. If they cannot, go back on every node: quorate shares revert ${wallet.name} --node NODE --to ${last}`;
   return { code: 'epoch-kept', severity: 'open', text: `${which} still a way to the key. ${step}` };
 }

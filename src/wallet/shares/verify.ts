@@ -18,7 +18,8 @@ import {
 import { knownFrom, lacking } from './merging.ts';
 import { isCommittedEnvelope } from './own-share.ts';
 import { readStatement, type Signed } from './statement.ts';
-import { adviceFor } from './status.ts';
+import { inspectStores, statementsFor } from './relay.ts';
+import { adviceFor, signAdvice } from './status.ts';
 import { isSameKey } from './wallet-key.ts';
 
 /** What one store holds; each part the fault where it could not be read. */
@@ -85,7 +86,12 @@ export async function verifyWallet(
   }
   for (const store of stores) findings.push(...envelopeFindings(wallet, epochs, store));
   findings.push(...backupFindings(wallet, view));
-  for (const { severity, text } of adviceFor(wallet, view))
+  // Unsigned statements, and the envelopes that could be read, have their own findings.
+  const rolledBack = inspectStores(wallet, { statements: all, lists }).rolledBack.filter((name) =>
+    stores.some(({ node, envelopes }) => node === name && envelopes instanceof QuorateError),
+  );
+  const signs = { rolledBack, unknownSigners: [] };
+  for (const { severity, text } of [...signAdvice(wallet, view, signs), ...adviceFor(wallet, view)])
     findings.push({ verdict: severity, epoch: view.committed, text });
   return findings;
 }
@@ -110,7 +116,7 @@ function storeFindings(
 ): Finding[] {
   return [...lists].flatMap(([node, list]): Finding[] => {
     const rejected = attempt([], () => viewOf(wallet, list))?.rejected ?? 0;
-    const lacks = lacking(wallet, list, all);
+    const lacks = lacking(wallet, list, statementsFor(node, all));
     if (rejected > 0) {
       return [
         {

@@ -8,6 +8,7 @@ import { knownFrom, withStatements } from '../../../src/wallet/shares/merging.ts
 import { advance } from '../../../src/wallet/shares/node.ts';
 import { withOwnShare } from '../../../src/wallet/shares/own-share.ts';
 import type { Node } from '../../../src/wallet/shares/ports.ts';
+import { statementsFor } from '../../../src/wallet/shares/relay.ts';
 import { confirm } from '../../../src/wallet/shares/retire.ts';
 import { stage } from '../../../src/wallet/shares/stage.ts';
 import { copyOf, Crash, type Disk, nodeOver } from '../shares/world.ts';
@@ -121,9 +122,10 @@ export class Platform {
 
   relay(targets: readonly string[] = this.setup.nodes): void {
     const known = knownFrom(this.wallet, ...[...this.disks.values()].map((disk) => disk.statements));
-    for (const disk of targets.map((name) => this.disk(name))) {
-      const isComplete = disk.statements.length === known.length && known.every((one) => disk.statements.includes(one));
-      if (!isComplete) disk.statements = withStatements(this.wallet, disk.statements, known);
+    for (const name of targets) {
+      const disk = this.disk(name);
+      const more = statementsFor(name, known).filter((one) => !disk.statements.includes(one));
+      if (more.length > 0) disk.statements = withStatements(this.wallet, disk.statements, more);
     }
   }
 

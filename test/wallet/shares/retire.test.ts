@@ -85,7 +85,7 @@ describe('epochs without evidence', () => {
 });
 
 describe('a test signature', () => {
-  it('that takes all nodes retires the earlier epochs on each node that has booted', async () => {
+  it('retires the earlier epochs once every node has been given it', async () => {
     const { wallet, north, south, move, settle, testSign, held } = setUp();
     for (const epoch of [1, 2, 3]) await move(epoch);
     await confirm(wallet, north.over(), await testSign(north));
@@ -94,7 +94,7 @@ describe('a test signature', () => {
       [1, 2, 3],
       [1, 2, 3],
     ]);
-    await bootNode(wallet, south.over());
+    await confirm(wallet, south.over(), await testSign(south));
     await settle();
     expect(held()).toEqual([[3], [3]]);
   });
@@ -111,15 +111,23 @@ describe('a test signature', () => {
     expect(held()).toEqual(all.map(() => [2]));
   });
 
-  it('is refused for another key, for another epoch, and before a boot', async () => {
-    const { wallet, north, south, move, testSign } = setUp();
+  it('is refused for another key, and for another epoch', async () => {
+    const { wallet, north, move, testSign } = setUp();
     await move(1);
     const old = await testSign(north);
     await move(2);
-    await fails(confirm(wallet, north.over(), await testSign(south)), 'signature-invalid');
     await fails(confirm(wallet, north.over(), await testSign(north, ed25519.keygen().secretKey)), 'signature-invalid');
     await fails(confirm(wallet, north.over(), old), 'signature-invalid');
-    await expect(confirm(wallet, north.over(), await testSign(south))).resolves.toMatchObject({ epoch: 2 });
+    await expect(confirm(wallet, north.over(), await testSign(north))).resolves.toMatchObject({ epoch: 2 });
+  });
+
+  it('that was made before a boot stays refused after it', async () => {
+    const { wallet, north, south, move, testSign } = setUp();
+    for (const epoch of [1, 2]) await move(epoch);
+    const early = await testSign(south);
+    await fails(confirm(wallet, north.over(), early), 'signature-invalid');
+    await bootNode(wallet, north.over());
+    await fails(confirm(wallet, north.over(), early), 'signature-invalid');
   });
 
   it('does not count under a key that an earlier epoch does not name, unless that key is pinned', async () => {
@@ -282,6 +290,17 @@ describe('a retried refresh', () => {
       for (const node of all) expect(await booted(wallet, node)).toBe('second');
     },
   );
+
+  it('is reported when each node holds another attempt', async () => {
+    const { north, south, move, stageOne, carry, status } = setUp();
+    await move(1);
+    await stageOne(north, 0, given('first'));
+    carry();
+    expect(status().advice).toEqual([]);
+    await stageOne(south, 0, given('second'));
+    carry();
+    expect(status().advice).toMatchObject([{ code: 'attempts-differ' }]);
+  });
 
   it('does not leave the other nodes waiting for a node that has abandoned a later epoch', async () => {
     const { wallet, all, north, move, stageOne, settle, held } = setUp();

@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { QuorateError } from '../../../src/core/errors.ts';
 import { verifyPublic } from '../../../src/wallet/shares/commitment.ts';
 import { advance } from '../../../src/wallet/shares/node.ts';
+import { relay } from '../../../src/wallet/shares/relay.ts';
 import { type CheckPublic, type Finding, type SeenStore, verifyWallet } from '../../../src/wallet/shares/verify.ts';
 import { makeWorld } from './world.ts';
 
@@ -70,6 +71,21 @@ describe('verifying a wallet', () => {
     expect(verdicts(await verify([first, denied]))).toEqual(['good', 'open']);
     south.disk.statements = south.disk.statements.slice(0, 2);
     expect(verdicts(await verify())).toEqual(['good', 'open']);
+  });
+
+  it('sees a rollback without reading the shares, also after the statements were copied back', async () => {
+    const { wallet, all, stageAll, settle, verify, stores, south } = setUp();
+    await stageAll(1);
+    await settle();
+    const asOperator = () => stores().map((one) => ({ ...one, envelopes: new QuorateError('denied', 'no') }));
+    south.disk.statements = [];
+    await relay(
+      wallet,
+      all.map(({ over }) => ({ node: over().name, store: over().store })),
+    );
+    expect(wrong(await verify(asOperator()))).toEqual([expect.stringContaining('south')]);
+    expect(await advance(wallet, south.over())).toEqual({ did: 'acknowledged', epoch: 1 });
+    expect(wrong(await verify(asOperator()))).toEqual([]);
   });
 
   it('finds every forgery in a store', async () => {

@@ -104,6 +104,7 @@ export const command = defineCommand({
       if (values.ready === true) await tellReady(context);
       const env = await context.programEnvironment();
       const { underCallersUmask } = await import('../../../core/programs/program-environment.ts');
+      if (context.signal.aborted) throw new QuorateError('cancelled', 'cancelled before the program was started');
       underCallersUmask(context.env, () => becomeProgram(found, args, bytes, env));
     } finally {
       bytes.fill(0);

@@ -4,7 +4,6 @@ import type { Context } from '../../../cli/context.ts';
 import { EXIT, QuorateError } from '../../../core/errors.ts';
 import { wrapLines } from '../../../core/layout.ts';
 import { looksSecret } from '../../../core/secret-shapes.ts';
-import { challengeOf } from '../../shares/confirmation.ts';
 import { decisionSchema, type Wallet } from '../../shares/epochs.ts';
 import { committedEpoch } from '../../shares/node-state.ts';
 import type { Node } from '../../shares/ports.ts';
@@ -19,7 +18,7 @@ const options = {
   'signature': {
     value: 'HEX',
     description:
-      "the wallet's signature of the epoch's challenge (Ed25519, ECDSA or BIP 340), made with this node's share",
+      "the wallet's signature of the challenge that node boot hands over (Ed25519, ECDSA or BIP 340), made with this node's share",
   },
   'without-evidence': { description: 'retire the earlier epochs on your word alone; needs --epoch, --as and --reason' },
   'epoch': { value: 'N', description: 'the epoch that is confirmed; it must be the committed one' },
@@ -35,7 +34,7 @@ export const command = defineCommand({
   examples: [
     {
       command: 'quorate shares confirm treasury --node north',
-      text: 'shows the challenge that the new shares have to sign',
+      text: 'shows whether this node has confirmed the committed epoch',
     },
     {
       command: 'quorate shares confirm treasury --node north --signature "$SIGNATURE" --wait 600',
@@ -53,7 +52,7 @@ export const command = defineCommand({
     const until = deadlineOf(values.wait);
     const known = await nodeWallet(context, name, values);
     const node = await openNode(context, known, values);
-    if (offered === undefined) return showChallenge(context, known.wallet, node);
+    if (offered === undefined) return showState(context, known.wallet, node);
     const confirmed = await confirm(known.wallet, node, offered, epoch);
     const { evidence } = confirmed;
     const how =
@@ -74,7 +73,7 @@ function readOffered(values: OptionValues<typeof options>): OfferedEvidence | un
     const hex = normaliseHex(signature);
     if (hex !== undefined) return { signature: hex };
     throw new QuorateError('usage', '--signature takes a signature in hexadecimal', {
-      hint: 'If it is empty, the program that should have signed has failed.',
+      hint: 'If the new shares cannot sign, go back on all nodes: quorate shares revert WALLET --to EPOCH.',
     });
   }
   if (signature !== undefined) throw new QuorateError('usage', '--signature and --without-evidence exclude each other');
@@ -95,16 +94,16 @@ function readOffered(values: OptionValues<typeof options>): OfferedEvidence | un
   return decision;
 }
 
-async function showChallenge(context: Context, wallet: Wallet, node: Node): Promise<undefined> {
+/** The challenge is not printed: only a program that has the new share from a boot is to see it. */
+async function showState(context: Context, wallet: Wallet, node: Node): Promise<undefined> {
   const { current } = await committedEpoch(wallet, node);
-  const challenge = challengeOf(current);
   const confirmed = current.confirmed.has(node.name);
-  context.output.result({ wallet: wallet.name, node: node.name, epoch: current.epoch, challenge, confirmed }, () => [
-    challenge,
+  const next =
+    'Start the program of every node with quorate node boot. Have it sign the "challenge" that it is handed, with the ' +
+    'share beside it, and give the result to --signature.';
+  context.output.result({ wallet: wallet.name, node: node.name, epoch: current.epoch, confirmed }, () => [
+    `${node.name} has ${confirmed ? 'confirmed' : 'not confirmed'} epoch ${current.epoch}`,
+    ...(confirmed ? [] : wrapLines(next)),
   ]);
-  const advice =
-    `This is the challenge of epoch ${current.epoch}, which ${node.name} has ${confirmed ? 'confirmed' : 'not confirmed'}. ` +
-    'Restart every node with quorate node boot, have the new shares sign these 32 bytes, and give the result to --signature.';
-  for (const line of wrapLines(advice)) context.output.say(line);
   return undefined;
 }

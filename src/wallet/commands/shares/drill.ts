@@ -4,7 +4,14 @@ import type { Context } from '../../../cli/context.ts';
 import { EXIT, type Exit, QuorateError } from '../../../core/errors.ts';
 import { shownPath, tableLines } from '../../../core/layout.ts';
 import { readDrills, recordDrill } from '../../backup/drill.ts';
-import { pieceFile, readBackupFile, readManifest, type SignedManifest, verifyManifest } from '../../backup/manifest.ts';
+import {
+  findDamage,
+  pieceFile,
+  readBackupFile,
+  readManifest,
+  type SignedManifest,
+  verifyManifest,
+} from '../../backup/manifest.ts';
 import { findCustodian, identifyPiece } from '../../backup/pieces.ts';
 import { pinnedWallet } from '../../shares/pinned-wallet.ts';
 
@@ -98,9 +105,10 @@ async function checkDrills(context: Context, folder: string, signed: SignedManif
     const isCurrent = drilled !== undefined && Date.now() - Date.parse(drilled) <= MAX_DRILL_AGE_MS;
     return { name, drilled: drilled ?? null, current: isCurrent, canSign: ssh !== undefined };
   });
+  const damaged = await findDamage(folder, signed);
   const count = custodians.filter(({ current }) => current).length;
   const { wallet, node, epoch } = header;
-  context.output.result({ wallet, node, epoch, threshold, custodians, invalid }, () => [
+  context.output.result({ wallet, node, epoch, threshold, custodians, invalid, damaged }, () => [
     ...tableLines(
       custodians.map(({ name, drilled, canSign }) => [
         name,
@@ -109,8 +117,9 @@ async function checkDrills(context: Context, folder: string, signed: SignedManif
       ['custodian', 'last drill'],
     ),
     ...invalid.map((file) => `not a signed drill of this backup: ${JSON.stringify(file)}`),
+    ...damaged,
     '',
-    `${count} of ${custodians.length} custodians have drilled within a year; ${threshold} open the backup`,
+    `${count} of ${custodians.length} custodians have drilled within a year; ${threshold} are needed`,
   ]);
-  return count >= threshold && invalid.length === 0 ? EXIT.done : EXIT.unverified;
+  return count >= threshold && invalid.length + damaged.length === 0 ? EXIT.done : EXIT.unverified;
 }

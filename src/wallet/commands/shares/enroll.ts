@@ -34,10 +34,10 @@ export const command = defineCommand({
     if (!used && (await state.read()) === undefined) await state.write({ committed: 0 });
     context.output.result({ wallet, home, signingKey: signer.key, made }, () => [
       made ? `created a signing key in ${where}` : `${where} already has a signing key`,
-      'add it to this node in quorate.yaml, on every machine of the wallet:',
+      'If it replaces a lost key, pin it with quorate shares replace-key. For a new',
+      'wallet, add it to this node in quorate.yaml, on every machine of the wallet:',
       `signing-key: ${signer.key}`,
     ]);
-    if (made) context.output.say('For a node that has lost its key, pin this one with quorate shares replace-key.');
     return undefined;
   },
 });
@@ -58,7 +58,7 @@ async function enroll(
   }
   if (before === undefined && (await readdir(home)).includes('signing.key')) {
     throw new QuorateError('file-exists', `the node in ${home} already has its keys in files`, {
-      hint: 'Each node needs its own folder. Use another --home, and replace the key in quorate.yaml with that of the token.',
+      hint: 'Each node needs its own folder. Use another --home, and pin the new key with quorate shares replace-key.',
     });
   }
   const chosen = named || before === undefined ? values : { module: before.module, serial: before.serial };

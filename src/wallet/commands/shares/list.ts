@@ -2,7 +2,7 @@ import { defined } from '../../../core/defined.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { tableLines } from '../../../core/layout.ts';
 import { viewOf } from '../../shares/epochs.ts';
-import { gather } from '../../shares/relay.ts';
+import { gather, inspectStores } from '../../shares/relay.ts';
 import { type Advice, statusOf } from '../../shares/status.ts';
 import { defineCommand } from '../../../cli/command.ts';
 import { exitFor, openStores, operatorLogins } from './stores.ts';
@@ -39,8 +39,10 @@ export const command = defineCommand({
     const lineOf = async (name: string): Promise<Line> => {
       const known = await knownWallet(context, name, values);
       const { reached, shared } = await openStores(context, known, loginAt);
-      const { statements, faults } = await gather(known.wallet, reached);
-      const { committed, next, settled, advice } = statusOf(known.wallet, viewOf(known.wallet, statements));
+      const gathered = await gather(known.wallet, reached);
+      const { statements, faults } = gathered;
+      const signs = inspectStores(known.wallet, gathered);
+      const { committed, next, settled, advice } = statusOf(known.wallet, viewOf(known.wallet, statements), signs);
       const { threshold, nodes } = known.wallet;
       away.push(...faults.values());
       reasons.push(...[...faults].map(([node, { message }]) => `${name}: ${node} was not read: ${message}`));
@@ -70,6 +72,9 @@ const ADVICE_WORDS: Readonly<Record<Advice['code'], string>> = {
   'share-lost': 'a share is lost',
   'backup-missing': 'a backup is missing',
   'epoch-kept': 'an earlier epoch is kept',
+  'store-rolled-back': 'a store was rolled back',
+  'unknown-signer': 'a signing key does not fit',
+  'attempts-differ': 'the nodes staged different attempts',
   'no-evidence': 'confirmed without evidence',
 };
 

@@ -3,7 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { Context } from '../../../cli/context.ts';
 import { wholeNumber } from '../../../cli/whole-number.ts';
 import { EXIT, type Exit, QuorateError } from '../../../core/errors.ts';
-import { type Published, viewOf, type Wallet } from '../../shares/epochs.ts';
+import { isLost, type Published, viewOf, type Wallet } from '../../shares/epochs.ts';
 import { followed, stateOf } from '../../shares/node-state.ts';
 import { type Advance, advance, type Pending } from '../../shares/node.ts';
 import { findLoss } from '../../shares/own-share.ts';
@@ -12,6 +12,7 @@ import { adviceFor } from '../../shares/status.ts';
 import { warnOfSingleLoss } from './status-report.ts';
 import type { KnownWallet } from './wallet.ts';
 import { keepingNodes } from '../../shares/confirmation.ts';
+import { publishBackup } from '../../shares/retire.ts';
 
 export const FIRST_PAUSE_MS = 250;
 const MAX_PAUSE_MS = 2000;
@@ -62,7 +63,19 @@ export async function followWallet(
       if (await changed()) break;
     }
   }
+  if (did.length === 0 && waitsFor === undefined) await renewBackup(wallet, node);
   return { did, waitsFor, warnings: await conclude(wallet, node, { did, waitsFor }, staged) };
+}
+
+/** A node with nothing else to do reads its backup again, and rewrites the copies that are gone. */
+async function renewBackup(wallet: Wallet, node: Node): Promise<void> {
+  const { backUp } = node;
+  if (backUp === undefined) return;
+  await node.state.exclusively(async () => {
+    const view = followed(wallet, await stateOf(node), viewOf(wallet, await node.store.statements()));
+    const current = view.epochs.get(view.committed);
+    if (current !== undefined && !isLost(current, node.name)) await publishBackup(node, await backUp(current));
+  });
 }
 
 /** @returns the warnings. */
@@ -98,7 +111,10 @@ async function conclude(
     'epoch-kept': keeps && waitsFor === undefined,
     'backup-missing': waitsFor === 'backups',
     'share-lost': !isOpen,
+    'attempts-differ': true,
     'no-evidence': false,
+    'store-rolled-back': false,
+    'unknown-signer': false,
   };
   return [
     ...(did.some((step) => step.startsWith('retired')) ? [NEW_SNAPSHOT] : []),

@@ -81,6 +81,7 @@ async function copyStatements(context: Context, known: DescribedWallet, until: n
     if (isDone || Date.now() >= until) {
       const copied = { ...gathered, lacks: new Map([...gathered.lacks].map(([node]) => [node, 0])) };
       reportStatus(context, known, copied, shared, { carried: gathered.carried });
+      if (status.committed < wanted) context.output.warn(`no new epoch was committed while --next waited for one`);
       if (gathered.faults.size > 0) return exitFor([...gathered.faults.values()]);
       return isDone ? EXIT.done : EXIT.sealed;
     }

@@ -9,7 +9,7 @@ import { QuorateError } from '../../../core/errors.ts';
 import { rewriteFile } from '../../../core/files/files.ts';
 import { hangingLines } from '../../../core/layout.ts';
 import { epochOf } from '../../shares/epochs.ts';
-import { gather } from '../../shares/relay.ts';
+import { gather, inspectStores } from '../../shares/relay.ts';
 import { isPinnedKey } from '../../shares/signing.ts';
 import { walletArgument } from './open-node.ts';
 import { openStores } from './stores.ts';
@@ -47,6 +47,16 @@ export const command = defineCommand({
     const { wallet } = known;
     const old = wallet.nodes.get(node) ?? '';
     if (old === key) {
+      const signs = inspectStores(wallet, await gather(wallet, (await openStores(context, known)).reached));
+      if (signs.unknownSigners.includes(node)) {
+        throw new QuorateError(
+          'statement-invalid',
+          `quorate.yaml has this key, but not the one that signed ${node}'s statements`,
+          {
+            hint: "Put the old key back from the file's history or from another node, and run this command again.",
+          },
+        );
+      }
       context.output.result({ wallet: name, node, changed: false }, () => [
         `quorate.yaml already has this key for ${node}`,
       ]);

@@ -72,6 +72,13 @@ export const command = defineCommand({
           `the policy of ${node} allows no share above 256 KiB: run quorate shares setup ${name} to update it`,
         );
       }
+      const created = changes.filter(({ state }) => state === 'new').map(({ resource }) => resource.path);
+      const dead = secretIds?.find((file) => file.node === node && file.exists && created.includes(file.rolePath));
+      if (dead !== undefined) {
+        warnings.push(
+          `${dead.file} is older than the role of ${node}, so it cannot log in: move it away, and run this again`,
+        );
+      }
       const issued = missing.filter((file) => file.node === node).map(({ rolePath }) => `${rolePath}/secret-id`);
       targets.push({
         node,

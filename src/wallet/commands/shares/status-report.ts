@@ -1,8 +1,8 @@
 import type { Context } from '../../../cli/context.ts';
 import { counted, fittedTable, hangingLines, wrapLines } from '../../../core/layout.ts';
 import { viewOf } from '../../shares/epochs.ts';
-import type { Gathered } from '../../shares/relay.ts';
-import { statusOf, type WalletStatus } from '../../shares/status.ts';
+import { type Gathered, inspectStores } from '../../shares/relay.ts';
+import { statusOf, type WalletStatus, withDoubts } from '../../shares/status.ts';
 import { assessSurvival, singleLossWarning, type Survival } from '../../shares/survival.ts';
 import { type DescribedWallet, type KnownWallet, type SharedRoot, sharedRootLines } from './wallet.ts';
 
@@ -17,14 +17,15 @@ export function reportStatus(
   const { wallet, config } = known;
   const { lacks, faults } = gathered;
   const view = viewOf(wallet, gathered.statements);
-  const status = statusOf(wallet, view);
+  const signs = inspectStores(wallet, gathered);
+  const status = statusOf(wallet, view, signs);
   const sites = Object.entries(config.nodes).map(([node, { cluster, region }]) => {
     // Two names in quorate.yaml can be one cluster.
     const [first = node] = shared.find((group) => group.includes(node)) ?? [];
     const name = config.nodes[first]?.cluster ?? cluster;
     return { node, cluster: name, region: region ?? name };
   });
-  const current = view.epochs.get(view.committed);
+  const current = withDoubts(view, signs).epochs.get(view.committed);
   const survival = current === undefined ? [] : assessSurvival(wallet, current, sites);
   const nodes = status.nodes.map((one) => ({
     ...one,
@@ -107,7 +108,7 @@ function survivalLines({ output: { paint } }: Context, survival: readonly Surviv
   };
   return [
     '',
-    'Does the wallet survive the loss of',
+    "By the nodes' reports, does the wallet survive the loss of",
     ...survival.flatMap(({ loss, survives, reason }) =>
       hangingLines(`  ${LOSSES[loss].padEnd(15)}${words[survives]}  `, reason),
     ),

@@ -77,11 +77,13 @@ async function checkBackups(
     const offDisk = await isOffDisk(folder, plan.home);
     const found = await findBackups(wallet, name, current, plan.config, folder);
     const good = found.find((one) => 'backup' in one);
-    const problem = found.find((one) => 'problem' in one)?.problem ?? `${folder} has no backup of this epoch`;
+    const problem =
+      found.find((one) => 'problem' in one)?.problem ??
+      `${folder} has no backup of this epoch for the custodians in quorate.yaml`;
     const where = offDisk ? '' : ", but is on the file system of the node's keys";
     findings.push(
       good === undefined
-        ? { verdict: 'wrong', text: `${problem}. quorate shares backup writes it again` }
+        ? { verdict: 'wrong', text: `${problem}. While the share can be read, quorate shares backup writes it again` }
         : { verdict: offDisk ? 'good' : 'open', text: `${good.folder} matches its signed manifest${where}` },
     );
   }

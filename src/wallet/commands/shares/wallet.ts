@@ -157,7 +157,7 @@ export async function openKeys(
   const home = homeOf(context, values.home);
   const { fileKeys, stateFile } = await import('../../shares/home.ts');
   const token = await readNodeToken(home);
-  const held = token === undefined ? undefined : await holdSession(context, token, values);
+  const held = token === undefined ? undefined : await holdSession(context, token, values).catch(withLostTokenHint);
   const keys =
     held === undefined
       ? await fileKeys(home, known.wallet.name, context.env['CREDENTIALS_DIRECTORY'])
@@ -172,8 +172,22 @@ export async function openKeys(
   return { ...opened, keys: { ...keys, signer: absentSigner(absent) } };
 }
 
+function withLostTokenHint(error: unknown): never {
+  if (!isQuorateError(error, 'hsm-token-missing') && !isQuorateError(error, 'hsm-token-uninitialised')) throw error;
+  throw new QuorateError(error.code, error.message, {
+    hint:
+      "Connect the node's HSM. If it is lost, run quorate shares enroll with a new token and an empty --home, and then " +
+      'quorate shares replace-key, which names the steps up to the restore.',
+  });
+}
+
 function findOtherKey(wallet: Wallet, node: string, key: string, home: string): QuorateError | undefined {
   if ((wallet.nodes.get(node) ?? key) === key) return undefined;
+  if (wallet.formerKeys?.some((former) => former.key === key) === true) {
+    return new QuorateError('key-unusable', `the signing key in ${home} was replaced`, {
+      hint: 'Use the folder with the present key. If that is lost, run quorate shares enroll with an empty --home.',
+    });
+  }
   return new QuorateError('key-unusable', `the signing key in ${home} is not that of ${node} in quorate.yaml`, {
     hint:
       'Check --node and --home. If this is a new key, an operator pins it, and gives every machine the changed file: ' +
