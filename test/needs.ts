@@ -1,6 +1,7 @@
 import { existsSync, globSync, mkdirSync, writeFileSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { INSTALLED, type ServerName } from './servers.ts';
+import { DKLS_PACKAGE } from './wallet/programs/dkls-library.ts';
 
 /* The programs without which tests are skipped, each with the way to get it. */
 
@@ -29,6 +30,10 @@ const NEEDS = {
     'the PKCS#11 addon: bin/setup compiles it with the Debian package g++',
   ],
   'postgresql': [() => globSync('/usr/lib/postgresql/*/bin/initdb').length > 0, 'the Debian package postgresql'],
+  'dkls': [
+    () => existsSync(DKLS_PACKAGE),
+    'the DKLs23 library, for non-commercial use only: bin/setup --extended installs it',
+  ],
 } as const satisfies Record<string, readonly [isMet: () => boolean, description: string]>;
 
 type Need = keyof typeof NEEDS;
@@ -42,6 +47,8 @@ const BY_PATH: readonly (readonly [RegExp, ...Need[]])[] = [
   ],
   [/^test\/(?:hsm|released)\/|^test\/rehearsal\/(?:seal|commands\/rehearse)\./, 'softhsm', 'addon'],
   [/^test\/(?:database|action|exec\/commands)\//, 'postgresql'],
+  [/^test\/wallet\/programs\//, 'dkls'],
+  [/^test\/wallet\/disasters\//, 'dkls', 'gnupg', 'softhsm', 'addon'],
 ];
 
 /** The descriptions of what a test file needs on this server, and this machine lacks. */

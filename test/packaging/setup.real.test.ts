@@ -98,6 +98,20 @@ describe.runIf(process.arch === 'x64')('bin/setup', () => {
     expect(await stamps()).toEqual(['bundle', 'packages', 'toolchain']);
   });
 
+  it('installs the DKLs23 library only for a command that uses it', async () => {
+    await npm('true');
+    await Promise.all(['gpg', 'ssh-keygen', 'gcc', 'g++', 'python3'].map((name) => program(name, '')));
+    const source = 'test/wallet/programs/dkls';
+    await cp(join(ROOT, source), join(checkout, source), { recursive: true });
+    // Each run stops at the checkout's own packages, which come after the library.
+    for (const args of [[], ['--tests'], ['--shares', 'true', '--server', 'openbao', '--library', 'frost']]) {
+      expect((await setup(...args)).stderr).toContain('do not run on Node');
+      expect(await stamps()).toEqual(['toolchain']);
+    }
+    expect((await setup('--shares', 'true', '--server', 'openbao')).stderr).toContain('non-commercial');
+    expect(await stamps()).toEqual(['dkls', 'toolchain']);
+  });
+
   it('says how to get Vault where a rehearsal asks for it and micromamba is missing', async () => {
     await npm('true');
     await Promise.all(['gpg', 'ssh-keygen'].map((name) => program(name, '')));

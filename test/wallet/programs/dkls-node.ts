@@ -1,14 +1,16 @@
 import { createHash } from 'node:crypto';
-import { KeygenSession, Keyshare, Message, SignSession } from '@silencelaboratories/dkls-wasm-ll-node';
 import { type Handover, writeShare } from 'quorate/node';
 import { type KeygenParameters, runNode } from '../../../examples/command-line.ts';
 import type { Mailbox } from '../../../examples/mailbox.ts';
+import { type KeygenSession, type Keyshare, loadDkls, type Message } from './dkls-library.ts';
 
 /*
  * An MPC node with threshold ECDSA on secp256k1 (DKLs23), with the command line of examples/frost-node.ts. Unlike a
  * FROST share, its share is large and opaque to quorate, and its indexes start at 0. The library's licence allows only
  * non-commercial use (see CONTRIBUTING.md), so this program is never bundled.
  */
+
+const dkls = loadDkls();
 
 const SCHEME = 'dkls23';
 const DIGEST_BYTES = 32;
@@ -18,12 +20,12 @@ const ROOT_PATH = 'm';
 type Parties = ReadonlyMap<string, number>;
 
 async function keygen(mailbox: Mailbox, { node, nodes, threshold }: KeygenParameters): Promise<void> {
-  const session = new KeygenSession(nodes.length, threshold, nodes.indexOf(node));
+  const session = new dkls.KeygenSession(nodes.length, threshold, nodes.indexOf(node));
   await generateShare(mailbox, session, node, new Map(nodes.map((name, index) => [name, index])));
 }
 
 async function refresh(mailbox: Mailbox, handover: Handover): Promise<void> {
-  const session = KeygenSession.initKeyRotation(loadShare(handover));
+  const session = dkls.KeygenSession.initKeyRotation(loadShare(handover));
   await generateShare(mailbox, session, handover.node, listParties(handover));
 }
 
@@ -51,14 +53,14 @@ async function sign(mailbox: Mailbox, handover: Handover, digest: Uint8Array): P
   if (digest.length !== DIGEST_BYTES) throw new Error(`the message must be a digest of ${DIGEST_BYTES} bytes`);
   const { threshold } = handover.current;
   const parties = listParties(handover);
-  const session = new SignSession(loadShare(handover), ROOT_PATH);
+  const session = new dkls.SignSession(loadShare(handover), ROOT_PATH);
   const first = await route(mailbox, 'sign-1', parties, [session.createFirstMessage()]);
   if (first.length + 1 !== threshold) throw new Error(`DKLs23 needs exactly ${threshold} signers: use --signers`);
   const second = await route(mailbox, 'sign-2', parties, session.handleMessages(first));
   const third = await route(mailbox, 'sign-3', parties, session.handleMessages(second));
   session.handleMessages(third);
   const last = await route(mailbox, 'sign-4', parties, [session.lastMessage(digest)]);
-  return Buffer.concat(session.combine(last) as Uint8Array[]);
+  return Buffer.concat(session.combine(last));
 }
 
 /** Delivers one round. A message without a recipient goes to all peers. */
@@ -68,11 +70,11 @@ async function route(mailbox: Mailbox, round: string, parties: Parties, outgoing
     if (message === undefined) throw new Error(`round ${round} has no message for ${peer}`);
     return { payload: message.payload, to: message.to_id };
   });
-  return [...incoming].map(([peer, { payload, to }]) => new Message(payload, parties.get(peer)!, to));
+  return [...incoming].map(([peer, { payload, to }]) => new dkls.Message(payload, parties.get(peer)!, to));
 }
 
 function loadShare({ current }: Handover): Keyshare {
-  const keyshare = Keyshare.fromBytes(current.share);
+  const keyshare = dkls.Keyshare.fromBytes(current.share);
   const publicKey = Buffer.from(keyshare.publicKey).toString('hex');
   if (BigInt(keyshare.partyId) !== current.index || publicKey !== current.commitment[0]) {
     throw new Error("the share does not match the handover's index and public key");
