@@ -1,17 +1,24 @@
 import { parseArgs } from 'node:util';
 import { endAll } from '../../support/at-end.ts';
+import { SERVER } from '../../support/server.ts';
 import { layWallet, moveTo, NODES } from '../../support/wallet.ts';
 import { strikable, STRIKES, type StruckCommand } from './struck-move.ts';
 
 /*
- * npm run faults:shares [-- --moves N]
+ * The second part of `npm run faults:shares`, on the server in QUORATE_TEST_SERVER.
  *
  * Moves a wallet of two nodes on two real clusters from epoch to epoch while every request of every command is struck, one
- * by one; from move to move each request meets the next strike, so that 6 moves (the default) play every strike at every
- * request. Exits with 1 at the first moment at which the nodes would hold no common epoch.
+ * by one. From move to move each request meets the next strike, so 6 moves (the default) play every strike at every
+ * request. Exits with 1 as soon as the nodes have no common epoch, or a node retires an epoch too early.
  */
 
 const { values } = parseArgs({ options: { moves: { type: 'string', default: STRIKES.length.toString() } } });
+
+function printCounts(label: string, struck: readonly StruckCommand[]): void {
+  const failed = struck.filter(({ status }) => status !== 0 && status !== 3);
+  const [requests, failures] = [struck, failed].map(({ length }) => length.toString().padStart(4));
+  console.log(`  ${label.padEnd(14)} ${requests} requests struck, ${failures} commands failed and were repeated`);
+}
 
 async function main(): Promise<void> {
   const wallet = await layWallet();
@@ -22,17 +29,14 @@ async function main(): Promise<void> {
   const all: StruckCommand[] = [];
   for (let count = 0; count < Number(values.moves); count += 1) {
     const struck = await struckWallet.move(count + 2, (_, number) => STRIKES[(number + count) % STRIKES.length]);
-    console.error(`move ${count + 1}: ${struck.length} requests were struck`);
+    console.error(`${SERVER}, move ${count + 1}: ${struck.length} requests were struck`);
     all.push(...struck);
   }
-  for (const strike of STRIKES) {
-    const those = all.filter((one) => one.strike === strike);
-    const failed = those.filter(({ status }) => status !== 0 && status !== 3);
-    console.log(
-      `${strike.padEnd(14)} ${those.length.toString().padStart(4)} requests, ${failed.length.toString().padStart(4)} commands ended by it`,
-    );
-  }
-  console.log('at every moment both nodes held a common epoch, and every move came to its end');
+  console.log(`\nStrikes on ${SERVER}: the nodes always had a common epoch, and every move was completed`);
+  for (const [strike, struck] of Map.groupBy(all, (one) => one.strike)) printCounts(strike, struck);
+  printCounts('total', all);
+  const steps = Map.groupBy(all, ({ command }) => command.split(' ')[0]);
+  console.log(`  by step: ${[...steps].map(([step, { length }]) => `${step} ${length}`).join(', ')}`);
 }
 
 try {

@@ -1,7 +1,9 @@
+import { generateKeyPairSync, type KeyObject, sign } from 'node:crypto';
 import { cp, readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { bootNode } from '../../../src/wallet/shares/boot.ts';
-import type { Wallet } from '../../../src/wallet/shares/epochs.ts';
+import { unconfirmedNodes } from '../../../src/wallet/shares/confirmation.ts';
+import { previousEpoch, viewOf, type Wallet } from '../../../src/wallet/shares/epochs.ts';
 import { fileKeys, stateFile } from '../../../src/wallet/shares/home.ts';
 import { kvStore } from '../../../src/wallet/shares/kv-store.ts';
 import { type CuttingProxy, type Fault, startCuttingProxy } from '../../support/cutting-proxy.ts';
@@ -26,12 +28,14 @@ export interface StruckCommand {
 /** A wallet whose nodes and operator reach their servers only through proxies that can strike any request. */
 export interface StruckWallet {
   /**
-   * Moves the wallet to `epoch` by every command of a move. Before a command does its part, it is run once for each of its
+   * Moves the wallet to `epoch`, confirms it, and retires the previous one. Each command is run once for each of its
    * requests that `choose` names a strike for, from the same stores and disks each time, and then again without a strike:
    * after the first run the nodes, looked at without touching anything, must hold a common epoch that both can read; after
    * the second all must be as if nothing had happened.
    */
   move(epoch: number, choose: (command: string, number: number) => Strike | undefined): Promise<StruckCommand[]>;
+  /** The arguments that stage a node's share of an epoch, with the wallet's public key. */
+  putArguments(name: NodeName, epoch: number): Promise<string[]>;
 }
 
 /** @throws where the invariant does not hold, a command fails for good, or one ends with a bug. */
@@ -42,7 +46,18 @@ export async function strikable(wallet: TestWallet): Promise<StruckWallet> {
     proxies.set(name, await startCuttingProxy(wallet.clusters[name].cluster, 0, (request) => strike?.(request)));
   }
   const through = (name: NodeName) => ({ peers: [{ name, address: proxies.get(name)?.address ?? '' }] });
-  await wallet.describe({ clusters: { north: through('north'), south: through('south') } });
+  // The shares are opaque text, so an ordinary key pair stands in for the MPC program and signs the challenges.
+  const keyPair = generateKeyPairSync('ed25519');
+  const publicKey = Buffer.from(keyPair.publicKey.export({ format: 'jwk' }).x ?? '', 'base64url').toString('hex');
+  await wallet.describe({
+    wallet: { 'public-key': publicKey },
+    clusters: { north: through('north'), south: through('south') },
+  });
+  const putArguments: StruckWallet['putArguments'] = async (name, epoch) => [
+    ...(await putWords(wallet, name, epoch)),
+    '--commitment',
+    publicKey,
+  ];
   const options = { cwd: wallet.folder, launcher: true };
   const booted = join(await temporaryFolder('/dev/shm'), 'shares.json');
   const run = async ({ args }: Command): Promise<Ended> => {
@@ -89,9 +104,15 @@ export async function strikable(wallet: TestWallet): Promise<StruckWallet> {
   };
 
   return {
+    putArguments,
     move: async (epoch, choose) => {
       const all: StruckCommand[] = [];
-      for (const command of await commandsOf(wallet, epoch, booted)) {
+      for await (const command of listCommands(wallet, {
+        epoch,
+        booted,
+        putArguments,
+        privateKey: keyPair.privateKey,
+      })) {
         const before = await look(wallet);
         await keepDisks(wallet);
         const after = await cleanly(command);
@@ -109,8 +130,12 @@ export async function strikable(wallet: TestWallet): Promise<StruckWallet> {
           all.push(struck);
         }
       }
-      const settled = await quorateHere(['shares', 'refresh', 'treasury'], options);
+      const settled = await wallet.json(['shares', 'refresh', 'treasury']);
       if (settled.status !== 0) throw new Error(`the move is not settled: ${settled.stderr}`);
+      for (const name of NODES) {
+        const kept = await (await fileKeys(join(wallet.folder, name), 'treasury')).epochs();
+        if (kept.join() !== epoch.toString()) throw new Error(`${name} keeps the keys of epochs ${kept.join()}`);
+      }
       const held = await judge(wallet);
       if (held.join() !== epoch.toString()) throw new Error(`the nodes hold ${held.join()}`);
       return all;
@@ -123,16 +148,33 @@ interface Command {
   readonly args: readonly string[];
 }
 
-/** @param booted where a boot writes the shares. */
-async function commandsOf(wallet: TestWallet, epoch: number, booted: string): Promise<readonly Command[]> {
+interface Move extends Pick<StruckWallet, 'putArguments'> {
+  readonly epoch: number;
+  /** The file to which a boot writes the shares. */
+  readonly booted: string;
+  readonly privateKey: KeyObject;
+}
+
+/** Yields the commands one by one, because the challenge exists only after the commit. */
+async function* listCommands(wallet: TestWallet, move: Move): AsyncGenerator<Command> {
+  const { epoch, booted, privateKey } = move;
   const carry: Command = { name: 'carry', args: ['shares', 'refresh', 'treasury'] };
   const of = async (what: string, args: (name: NodeName) => readonly string[] | Promise<readonly string[]>) =>
     Promise.all(NODES.map(async (name): Promise<Command> => ({ name: `${what} ${name}`, args: await args(name) })));
   const node = (name: NodeName): string[] => ['treasury', ...asNode(wallet.folder, name)];
-  const put = await of('put', (name) => putWords(wallet, name, epoch));
+  const put = await of('put', (name) => move.putArguments(name, epoch));
   const refresh = await of('refresh', (name) => ['shares', 'refresh', ...node(name)]);
   const boot = await of('boot', (name) => ['node', 'boot', ...node(name), '--wait', '0', '--output', booted]);
-  return [...put, carry, ...refresh, carry, ...boot, ...refresh, carry, ...refresh, carry, ...boot];
+  yield* [...put, carry, ...refresh, carry, ...boot, ...refresh, carry];
+
+  const { value } = await wallet.json(['shares', 'confirm', ...node('north')]);
+  const signature = sign(null, Buffer.from(String(value['challenge']), 'hex'), privateKey).toString('hex');
+  const decision = ['--without-evidence', '--epoch', epoch.toString(), '--as', 'Ann', '--reason', 'a test'];
+  // Each node confirms in another way, so that both ways are struck.
+  yield { name: 'confirm north', args: ['shares', 'confirm', ...node('north'), '--signature', signature] };
+  yield { name: 'confirm south', args: ['shares', 'confirm', ...node('south'), ...decision] };
+  const retire = await of('retire', (name) => ['shares', 'refresh', ...node(name)]);
+  yield* [carry, ...retire, carry, ...boot];
 }
 
 function faultOf(how: Strike, kill: () => void): Fault {
@@ -220,9 +262,13 @@ function summaryOf({ stores, disks }: Moment): string {
       node: string;
       text: string;
     }[];
-    const each = list.map(
-      ({ kind = 'envelope', node, text }) => `${kind} ${node} ${/"epoch":(\d+)/.exec(text)?.[1] ?? ''}`,
-    );
+    const labels = list.map(({ kind = 'envelope', node, text }) => {
+      // The newer kinds are stored as `retired`, with their name before the text.
+      const name = /^([a-z-]+) \{/.exec(text)?.[1] ?? kind;
+      return `${name} ${node} ${/"epoch":(\d+)/.exec(text)?.[1] ?? ''}`;
+    });
+    // A repeated decision is recorded again, with its new time.
+    const each = labels.filter((label, index) => !label.startsWith('confirmed') || labels.indexOf(label) === index);
     lines.push(`${place}: ${each.sort().join(', ')}`);
   }
   for (const [name, files] of disks) {
@@ -247,7 +293,16 @@ async function judge(wallet: TestWallet): Promise<readonly number[]> {
       dropEnvelope: nothing,
     };
     const state = { ...stateFile(home, 'treasury'), write: nothing };
-    const { shares } = await bootNode(pinned, { name, store, state, keys: await fileKeys(home, 'treasury') });
+    const keys = await fileKeys(home, 'treasury');
+    const statements = await store.statements();
+    const node = { name, store: { ...store, statements: () => Promise.resolve(statements) }, state, keys };
+    const { shares } = await bootNode(pinned, node);
+    const view = viewOf(pinned, statements);
+    const current = view.epochs.get(view.committed);
+    if (current !== undefined && unconfirmedNodes(pinned, view, current).length > 0) {
+      const previous = previousEpoch(current);
+      if (!(await keys.epochs()).includes(previous)) throw new Error(`${name} retired epoch ${previous} too early`);
+    }
     for (const { epoch, share } of shares) {
       const text = new TextDecoder().decode(share);
       if (text !== shareOf(name, epoch)) throw new Error(`${name} has another share of epoch ${epoch}`);

@@ -14,13 +14,13 @@ import {
   moveTo,
   type NodeName,
   NODES,
-  putWords,
   sharedWallet,
   shareOf,
   statementsIn,
 } from '../../../support/wallet.ts';
 import { abandon } from '../../../../src/wallet/shares/abandon.ts';
-import { stage } from '../../../../src/wallet/shares/stage.ts';
+import { confirm } from '../../../../src/wallet/shares/retire.ts';
+import { MAX_STORED_EPOCHS, stage } from '../../../../src/wallet/shares/stage.ts';
 
 const shared = sharedWallet();
 let struckWallet: StruckWallet;
@@ -48,10 +48,12 @@ describe('a move of two nodes on two clusters', () => {
       chanceOf(command, number).fraction() < 0.15 ? STRIKES[(count += 1) % STRIKES.length] : undefined,
     );
     expect(new Set(struck.map(({ strike }) => strike))).toEqual(new Set(STRIKES));
+    const steps = new Set(struck.map(({ command }) => command.split(' ')[0]));
+    expect(steps).toEqual(new Set(['put', 'carry', 'refresh', 'boot', 'confirm', 'retire']));
   });
 
   it('is one move, though two operators and all nodes drive it at once', async () => {
-    for (const name of NODES) expect((await shared().json(await putWords(shared(), name, 3))).status).toBe(0);
+    for (const name of NODES) expect((await shared().json(await struckWallet.putArguments(name, 3))).status).toBe(0);
     const all = [refresh(), refresh(), ...NODES.map((name) => refresh(name))];
     for (const { status, stderr } of await Promise.all(all.map(({ ended }) => ended))) expect(status, stderr).toBe(0);
     expect((await shared().json(['shares', 'refresh', 'treasury'])).value).toMatchObject({
@@ -84,22 +86,27 @@ describe('the stores of a wallet', () => {
       const what = { epoch, scheme: 'opaque', index: nodes.indexOf(node) + 1, commitment: [] };
       return stage(wallet, node, { ...what, share: new Uint8Array([epoch]) });
     };
+    const decision = { type: 'decision', by: 'Ann', reason: 'a test', time: new Date().toISOString() } as const;
     const sizes: number[] = [];
     for (let epoch = 1; epoch <= 10; epoch += 1) {
       for (const node of nodes) await put(node, epoch);
       for (const did of ['signed', 'acknowledged', epoch === 1 ? 'nothing' : 'retired']) {
         expect((await relay(wallet, reached)).faults).toEqual(new Map());
-        for (const node of nodes) expect((await advance(wallet, node)).did).toBe(did);
+        for (const node of nodes) {
+          expect((await advance(wallet, node)).did).toBe(did);
+          if (did === 'acknowledged' && epoch > 1) await confirm(wallet, node, decision);
+        }
       }
       sizes.push((await north.store.statements()).length);
     }
     expect(sizes.at(-1)).toBe(sizes[1]);
 
-    for (let epoch = 11; epoch <= 17; epoch += 1) await put(north, epoch);
-    await expect(put(north, 18)).rejects.toMatchObject({ code: 'epoch-conflict' });
-    expect(await north.store.envelopes()).toHaveLength(8);
+    const tooMany = 10 + MAX_STORED_EPOCHS;
+    for (let epoch = 11; epoch < tooMany; epoch += 1) await put(north, epoch);
+    await expect(put(north, tooMany)).rejects.toMatchObject({ code: 'epoch-conflict' });
+    expect(await north.store.envelopes()).toHaveLength(MAX_STORED_EPOCHS);
     await abandon(wallet, north, 11);
-    await put(north, 18);
+    await put(north, tooMany);
 
     // As many as twenty nodes leave, more than a request may have texts.
     const abandoned = Array.from({ length: 200 }, async (_, at) => {
