@@ -4,6 +4,7 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node';
 const LONG = [
   /informational-fields/,
   /test\/faults\//,
+  /wallet\/disasters/,
   /rehearsal\/commands\/kinds/,
   /migrate-seal/,
   /rotation\/(?:rotation|faults)\./,
