@@ -100,7 +100,9 @@ describe.runIf(process.arch === 'x64')('bin/setup', () => {
 
   it('installs the DKLs23 library only for a command that uses it', async () => {
     await npm('true');
-    await Promise.all(['gpg', 'ssh-keygen', 'gcc', 'g++', 'python3'].map((name) => program(name, '')));
+    await Promise.all(
+      ['gpg', 'ssh-keygen', 'gcc', 'g++', 'python3', 'softhsm2-util', 'pkcs11-tool'].map((name) => program(name, '')),
+    );
     const source = 'test/wallet/programs/dkls';
     await cp(join(ROOT, source), join(checkout, source), { recursive: true });
     // Each run stops at the checkout's own packages, which come after the library.

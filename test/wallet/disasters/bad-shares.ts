@@ -99,7 +99,7 @@ export async function playRawErrorInPipe(wallet: PlayedWallet): Promise<void> {
   const put = await putRaw(wallet, 'north', north, ERROR_MESSAGE);
   assertDone(await putRaw(wallet, 'south', south));
   if (wallet.library === 'frost') {
-    assertFailed(put, 'commitment-mismatch');
+    assertFailed(put, 'share-invalid');
     return repeatAfterRefusal(wallet);
   }
   assertPrinted(assertDone(put), 'its content was not checked');

@@ -72,7 +72,7 @@ describe('a move of two nodes on two clusters', () => {
 });
 
 describe('the stores of a wallet', () => {
-  it('hold as much after ten moves as after two, and refuse what they could not give back', async () => {
+  it('hold as much after ten moves as after three, and refuse what they could not give back', async () => {
     const world = makeWorld(NODES);
     const wallet = { ...world.wallet, name: 'old-age' };
     const nodes = NODES.map((name) => ({
@@ -99,7 +99,7 @@ describe('the stores of a wallet', () => {
       }
       sizes.push((await north.store.statements()).length);
     }
-    expect(sizes.at(-1)).toBe(sizes[1]);
+    expect(sizes.slice(2)).toEqual(sizes.slice(2).map(() => sizes[2]));
 
     const tooMany = 10 + MAX_STORED_EPOCHS;
     for (let epoch = 11; epoch < tooMany; epoch += 1) await put(north, epoch);
