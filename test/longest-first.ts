@@ -2,6 +2,7 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node';
 
 /** The files whose tests take longest, as short as their text may be, in this order. */
 const LONG = [
+  /ten-thousand/,
   /informational-fields/,
   /test\/faults\//,
   /wallet\/disasters/,
@@ -17,7 +18,7 @@ const LONG = [
   /hsm\/kms\/(?:server|plugin|replaced)/,
   /database\/commands\/exec/,
   /three-peers/,
-  /shares\/cuts/,
+  /shares\/(?:cuts|confirm|restore|put|backup)/,
   /ceremony\/apart-/,
   /kinds\/recover/,
   /watch\/commands\/servers/,

@@ -47,6 +47,7 @@ const BY_PATH: readonly (readonly [RegExp, ...Need[]])[] = [
   ],
   [/^test\/(?:hsm|released)\/|^test\/rehearsal\/(?:seal|commands\/rehearse)\./, 'softhsm', 'addon'],
   [/^test\/(?:database|action|exec\/commands)\//, 'postgresql'],
+  [/^test\/(?:canary-wallet|wallet\/commands\/shares\/(?:put|backup|restore|replace-key))\./, 'gnupg', 'ssh'],
   [/^test\/wallet\/programs\//, 'dkls'],
   [/^test\/wallet\/disasters\//, 'dkls', 'gnupg', 'softhsm', 'addon'],
 ];

@@ -160,7 +160,7 @@ async function recoveryHint(wallet: Wallet, node: Node, epoch: number | EpochVie
       ? ['Restore its backup of this epoch with quorate shares restore, or else an earlier one with --go-back.']
       : []),
     ...((await node.keys.epochs()).includes(previous)
-      ? [`All nodes can go back together: quorate shares revert ${wallet.name} --to ${previous}.`]
+      ? [`All nodes can go back together: quorate shares revert ${wallet.name} --node NODE --to ${previous}.`]
       : []),
     ...(wallet.nodes.size > wallet.threshold
       ? ['The other nodes can still sign, and can give this node a new share in the next epoch.']

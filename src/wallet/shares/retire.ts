@@ -108,7 +108,7 @@ async function checkSignature(wallet: Wallet, node: Node, current: EpochView, si
       'signature-invalid',
       `this is not a signature of epoch ${current.epoch}'s challenge by the wallet's key`,
       {
-        hint: `Nothing was confirmed. If the new shares cannot sign, go back on all nodes: quorate shares revert ${wallet.name} --to EPOCH.`,
+        hint: `Nothing was confirmed. If the new shares cannot sign, go back on all nodes: quorate shares revert ${wallet.name} --node NODE --to EPOCH.`,
       },
     );
   }

@@ -161,14 +161,15 @@ function attemptAdvice(wallet: Wallet, { epochs, committed }: WalletView): Advic
 function recoveryStep(wallet: Wallet, current: EpochView, node: string, kept: number | undefined): string {
   const restore = `quorate shares restore ${wallet.name} --node ${node} --backup DIR`;
   if (current.backups.has(node)) return `Run there: ${restore}`;
+  const revert =
+    kept === undefined
+      ? undefined
+      : `go back, on every node: quorate shares revert ${wallet.name} --node NODE --to ${kept}`;
   if (wallet.backups?.has(node) === true) {
-    return (
-      `With a backup of this epoch, run there: ${restore}. Without one, all nodes go back to an earlier epoch, with ` +
-      'quorate shares revert or restore --go-back.'
-    );
+    // The report of a backup can be lost with a store.
+    return `If it has a backup of this epoch, run there: ${restore}. Otherwise ${revert ?? 'restore earlier ones on every node, with --go-back'}`;
   }
-  if (kept !== undefined)
-    return `Go back, on every node: quorate shares revert ${wallet.name} --node NODE --to ${kept}`;
+  if (revert !== undefined) return `To recover, ${revert}`;
   return wallet.nodes.size - lostNodes(wallet, current).length >= wallet.threshold
     ? 'Give it a new share with the MPC program, as the next epoch.'
     : 'The wallet cannot sign without it. Look for a snapshot of its cluster or a copy of its folder, and delete nothing.';

@@ -4,7 +4,7 @@ import { playHistories } from './play.ts';
 
 const HISTORIES = 10_000;
 
-it('a wallet with backups can sign after each of 10,000 histories with lost disks and stores', async () => {
+it('a wallet with backups can sign after each of 10,000 histories with lost disks and stores', async ({ annotate }) => {
   const { failures, recoveries, retirements } = await playHistories(1, HISTORIES, {
     backups: true,
     losses: true,
@@ -13,5 +13,5 @@ it('a wallet with backups can sign after each of 10,000 histories with lost disk
   // Every way of recovery was needed, and epochs were destroyed all along.
   expect(Object.keys(recoveries).sort()).toEqual(['go back', 'none needed', 'republish', 'restore', 'revert']);
   expect(retirements).toBeGreaterThan(HISTORIES);
-  console.log(JSON.stringify({ recoveries, retirements }));
+  await annotate(JSON.stringify({ recoveries, retirements }));
 }, 1_800_000);

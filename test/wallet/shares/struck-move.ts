@@ -3,14 +3,14 @@ import { cp, readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { bootNode } from '../../../src/wallet/shares/boot.ts';
 import { unconfirmedNodes } from '../../../src/wallet/shares/confirmation.ts';
-import { previousEpoch, viewOf, type Wallet } from '../../../src/wallet/shares/epochs.ts';
+import { viewOf, type Wallet } from '../../../src/wallet/shares/epochs.ts';
 import { fileKeys, stateFile } from '../../../src/wallet/shares/home.ts';
 import { kvStore } from '../../../src/wallet/shares/kv-store.ts';
 import { type CuttingProxy, type Fault, startCuttingProxy } from '../../support/cutting-proxy.ts';
 import { temporaryFolder } from '../../support/cluster.ts';
 import { type Ended, quorateHere, startQuorate } from '../../support/quorate.ts';
 import { at } from '../../support/http.ts';
-import { asNode, type NodeName, NODES, putWords, shareOf, type TestWallet } from '../../support/wallet.ts';
+import { asNode, bootHere, type NodeName, NODES, putWords, shareOf, type TestWallet } from '../../support/wallet.ts';
 
 /** What can happen to a request, or to the command that sends it. */
 export const STRIKES = ['lost', 'reply lost', 'reply cut', 'done but 500', 'killed before', 'killed after'] as const;
@@ -167,8 +167,12 @@ async function* listCommands(wallet: TestWallet, move: Move): AsyncGenerator<Com
   const boot = await of('boot', (name) => ['node', 'boot', ...node(name), '--wait', '0', '--output', booted]);
   yield* [...put, carry, ...refresh, carry, ...boot, ...refresh, carry];
 
-  const { value } = await wallet.json(['shares', 'confirm', ...node('north')]);
-  const signature = sign(null, Buffer.from(String(value['challenge']), 'hex'), privateKey).toString('hex');
+  const { handed } = await bootHere(asNode(wallet.folder, 'north'), wallet.folder);
+  const signature = sign(
+    null,
+    Buffer.from(String(at(JSON.parse(handed), 'shares', 0, 'challenge')), 'hex'),
+    privateKey,
+  ).toString('hex');
   const decision = ['--without-evidence', '--epoch', epoch.toString(), '--as', 'Ann', '--reason', 'a test'];
   // Each node confirms in another way, so that both ways are struck.
   yield { name: 'confirm north', args: ['shares', 'confirm', ...node('north'), '--signature', signature] };
@@ -300,7 +304,7 @@ async function judge(wallet: TestWallet): Promise<readonly number[]> {
     const view = viewOf(pinned, statements);
     const current = view.epochs.get(view.committed);
     if (current !== undefined && unconfirmedNodes(pinned, view, current).length > 0) {
-      const previous = previousEpoch(current);
+      const { previous } = current;
       if (!(await keys.epochs()).includes(previous)) throw new Error(`${name} retired epoch ${previous} too early`);
     }
     for (const { epoch, share } of shares) {

@@ -73,7 +73,7 @@ function readOffered(values: OptionValues<typeof options>): OfferedEvidence | un
     const hex = normaliseHex(signature);
     if (hex !== undefined) return { signature: hex };
     throw new QuorateError('usage', '--signature takes a signature in hexadecimal', {
-      hint: 'If the new shares cannot sign, go back on all nodes: quorate shares revert WALLET --to EPOCH.',
+      hint: 'If the new shares cannot sign, go back on all nodes: quorate shares revert WALLET --node NODE --to EPOCH.',
     });
   }
   if (signature !== undefined) throw new QuorateError('usage', '--signature and --without-evidence exclude each other');

@@ -94,7 +94,7 @@ describe('a node whose keys are in a PKCS#11 token', () => {
     await settle();
     expect(await keysOnToken()).toEqual(['quorate-node-signing', 'quorate-treasury-epoch-2']);
     expect((await shared().json(['shares', 'verify', 'treasury'])).status).toBe(0);
-    expect((await readdir(home)).sort()).toEqual(['token.json', 'treasury.state.json']);
+    expect((await readdir(home)).sort()).toEqual(['token.json', 'treasury.commit.json', 'treasury.state.json']);
   });
 
   it('boots by a PIN from a systemd credential, and tries a wrong one once', async () => {

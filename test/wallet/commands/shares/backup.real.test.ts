@@ -98,6 +98,21 @@ describe('shares backup', () => {
     expect(await listBackups(storage, 'north', 1)).toHaveLength(5);
   });
 
+  it('writes the other copies when one folder is missing, and fails', async () => {
+    const { wallet } = await createBackedUp();
+    const usb = await createStorage();
+    expect((await wallet.on('north', 'backup', '--to', 'absent', '--to', usb)).code).toBe('file-missing');
+    expect(await listBackups(usb, 'north', 1)).toHaveLength(1);
+  });
+
+  it("is written again by the node's refresh when it is gone", async () => {
+    const { wallet, backup } = await createBackedUp();
+    await rm(backup, { recursive: true });
+    expect((await wallet.on('north', 'verify')).status).toBe(5);
+    await succeed(wallet.on('north', 'refresh'));
+    await succeed(wallet.on('north', 'verify'));
+  });
+
   it('creates a new backup when the custodians change', async () => {
     const { wallet, storage, nodes, backup } = await createBackedUp();
     const north = { backup: custodians.describe('north', [storage], ['Anna', 'Bert']) };
@@ -213,6 +228,19 @@ describe('a backup', () => {
         status: 0,
         json: { custodians: [{ current: true }, { name: 'Bert', drilled: null }, { current: true }], invalid: [] },
       });
+    });
+
+    it('passes on a copy with Windows line ends, and fails on one without its shares', async () => {
+      const backup = await copyBackup(made.backup);
+      for (const name of ['Anna', 'Cora']) await succeed(drill(backup, name));
+      for (const file of (await readdir(backup, { recursive: true })).filter((one) => /\.\w+$/.test(one))) {
+        if (file === 'shares.pgp') continue;
+        await writeFile(join(backup, file), (await readFile(join(backup, file), 'utf8')).replaceAll('\n', '\r\n'));
+      }
+      await succeed(drill(backup, 'Bert'));
+      expect(await summarise(backup)).toMatchObject({ status: 0, json: { invalid: [], damaged: [] } });
+      await damageFile(join(backup, 'shares.pgp'));
+      expect(await summarise(backup)).toMatchObject({ status: 5, json: { damaged: [expect.any(String)] } });
     });
 
     it("needs only the manifest and the custodian's own piece, without a quorate.yaml", async () => {

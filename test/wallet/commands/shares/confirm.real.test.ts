@@ -53,12 +53,14 @@ describe('shares confirm --signature', () => {
       status: 0,
       json: { epoch: 2, evidence: { type: 'signature', algorithm }, waitsFor: 'confirmations' },
     });
+    await wallet.settle();
     await expectHeld(wallet, [1, 2]);
+    await succeed(wallet.on('south', 'confirm', '--signature', sign(challenge)));
     expect(await wallet.settle()).toMatchObject({ status: 0, json: { settled: true, advice: [] } });
     await expectHeld(wallet, [2]);
   });
 
-  it('retires nothing until every node has booted with the epoch', async () => {
+  it('is refused for good by a node that had not booted with the epoch', async () => {
     const { wallet } = await createRefreshed();
     const signature = signChallenge((await wallet.bootShare('north')).challenge);
     await succeed(wallet.on('north', 'confirm', '--signature', signature));
@@ -67,7 +69,7 @@ describe('shares confirm --signature', () => {
     expect(refused).toMatchObject({ status: 5, code: 'signature-invalid' });
     await expectHeld(wallet, [1, 2]);
     await wallet.bootShare('south');
-    await succeed(wallet.on('south', 'confirm', '--signature', signature));
+    expect((await wallet.on('south', 'confirm', '--signature', signature)).code).toBe('signature-invalid');
   });
 
   it('refuses every signature but that of the committed challenge by the wallet', async () => {
@@ -83,7 +85,9 @@ describe('shares confirm --signature', () => {
     expect(await confirm(signChallenge(challenge).slice(0, -2))).toBe('signature-invalid');
     expect(await confirm('')).toBe('usage');
     expect(await confirm(signChallenge(challenge), '--epoch', '1')).toBe('epoch-conflict');
-    expect((await wallet.on('north', 'confirm')).json).toMatchObject({ epoch: 2, challenge, confirmed: false });
+    const { json } = await wallet.on('north', 'confirm');
+    expect(json).toMatchObject({ epoch: 2, confirmed: false });
+    expect(JSON.stringify(json)).not.toContain(challenge);
   });
 });
 
@@ -187,6 +191,32 @@ describe('a kept epoch', () => {
 
   it('is not handed over at boot', async () => {
     expect((await wallet.boot('north')).shares).toMatchObject([{ epoch: 2 }]);
+  });
+});
+
+describe('a store that was replaced', () => {
+  it("is reported after an operator has refilled it, until its node's own report takes over", async () => {
+    const wallet = await createWallet();
+    await wallet.commit();
+    await wallet.loseStore('north');
+    await wallet.operator('refresh');
+    const status = await wallet.operator('status');
+    expect(adviceCodes(status)).toEqual(['store-rolled-back']);
+    expect(status.json).toMatchObject({ nodes: [{ acknowledged: [] }, { acknowledged: [1] }] });
+    expect((await wallet.on('north', 'refresh')).code).toBe('share-undecryptable');
+    expect(adviceCodes(await wallet.operator('status'))).toEqual(['share-lost']);
+  });
+});
+
+describe('shares refresh --republish', () => {
+  it('lets a node boot again when every store has lost the commit record', async () => {
+    const wallet = await createWallet();
+    const shares = await wallet.commit();
+    for (const node of NODES) await wallet.asRoot(node, 'DELETE', `mpc/metadata/${wallet.name}/statements`);
+    expect((await wallet.boot('north')).code).toBe('epoch-stale');
+    await wallet.on('north', 'refresh', '--republish');
+    await succeed(wallet.settle());
+    for (const node of NODES) expect((await wallet.bootShare(node)).share).toBe(shares[node]);
   });
 });
 

@@ -114,6 +114,7 @@ describe('key shares of two nodes on two clusters', () => {
     expect((await boot('north')).shares).toEqual([share('north', 2)]);
     expect((await readdir(join(shared().folder, 'north'))).sort()).toEqual([
       'signing.key',
+      'treasury.commit.json',
       'treasury.epoch-2.key',
       'treasury.state.json',
     ]);

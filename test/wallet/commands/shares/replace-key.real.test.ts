@@ -6,11 +6,12 @@ import { temporaryFolder } from '../../../support/cluster.ts';
 import { at } from '../../../support/http.ts';
 import { findBackup, pieceOptions, sharedCustodians } from '../../../support/wallet-backup.ts';
 import {
+  adviceCodes,
   type Outcome,
   signChallenge,
   succeed,
-  type WalletFixture,
   walletFactory,
+  type WalletFixture,
 } from '../../../support/wallet-fixture.ts';
 
 const createWallet = walletFactory();
@@ -62,6 +63,18 @@ describe('shares replace-key', () => {
     expect(text.startsWith(comment)).toBe(true);
     expect(new Set(text.match(/\r?\n/g)).size).toBe(1);
     expect((await wallet.operator('status')).json).toMatchObject({ committed: 1 });
+  });
+
+  it('refuses a key that was pinned by hand, which status reports too', async () => {
+    const wallet = await createWallet();
+    await wallet.commit();
+    await rm(wallet.path('north', 'signing.key'));
+    const key = await wallet.enroll('north');
+    await wallet.configure({ nodes: { north: { 'signing-key': key } } });
+    expect(adviceCodes(await wallet.operator('status'))).toContain('unknown-signer');
+    expect((await wallet.operator('replace-key', '--node', 'north', '--key', key, '--yes')).code).toBe(
+      'statement-invalid',
+    );
   });
 
   it('leaves the file alone without consent, and for a key that is not new', async () => {
@@ -199,9 +212,7 @@ describe('a node with only the environment of its systemd unit', () => {
     await wallet.operator('refresh');
     await succeed(wallet.on('north', 'confirm', ...signature));
     await wallet.operator('refresh');
-    expect((await run('shares', 'refresh', '--node', 'south')).json).toMatchObject({
-      did: ['confirmed epoch 2', 'retired epoch 1'],
-    });
+    await succeed(run('shares', 'confirm', ...signature));
     expect(await wallet.heldEpochs('south')).toEqual([2]);
   });
 });
