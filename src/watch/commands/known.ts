@@ -1,7 +1,7 @@
 import type { Config } from '../../config/config.ts';
 import { nodeLogin } from '../../config/wallets.ts';
 import { isQuorateError } from '../../core/errors.ts';
-import { nodeResources } from '../../wallet/shares/setup.ts';
+import { nodeResources } from '../../wallet/setup/resources.ts';
 import type { Known } from '../rules.ts';
 
 /** `quorate db setup` names what it makes so, whatever its file says. */

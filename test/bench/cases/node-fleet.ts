@@ -1,6 +1,6 @@
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { nodeResources } from '../../../src/wallet/shares/setup.ts';
+import { nodeResources } from '../../../src/wallet/setup/resources.ts';
 import { kvStore, statementsEntry } from '../../../src/wallet/shares/kv-store.ts';
 import { connectPeer } from '../../../src/vault/connect.ts';
 import { login } from '../../../src/vault/login/login.ts';

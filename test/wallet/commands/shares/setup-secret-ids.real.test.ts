@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { type FileHandle, open, readdir, readFile, stat, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';
-import { issueSecretId } from '../../../../src/wallet/shares/setup-secret-ids.ts';
+import { issueSecretId } from '../../../../src/wallet/setup/secret-ids.ts';
 import { errorCode } from '../../../support/quorate.ts';
 import { type NodeName, NODES, sharedWallet } from '../../../support/wallet.ts';
 import { foundIn } from '../../../watch/support.ts';

@@ -7,8 +7,8 @@ import { fillExclusive } from '../../core/files/files.ts';
 import { makeFolder } from '../../core/files/make-folder.ts';
 import type { Session } from '../../vault/peer.ts';
 import type { Members } from '../../vault/responses.ts';
-import { managedRole } from './setup.ts';
-import type { NodeSession } from './setup-leftovers.ts';
+import { managedRole } from './resources.ts';
+import type { NodeSession } from './leftovers.ts';
 
 /** The file for a node's secret id, and the AppRole that issues it. */
 export interface SecretIdFile {

@@ -3,7 +3,7 @@ import { QuorateError } from '../../core/errors.ts';
 import type { Members } from '../../vault/responses.ts';
 import { loginPath } from '../../vault/setup/logins.ts';
 import { plain, type Resource } from '../../vault/setup/resource.ts';
-import { nodePolicy, nodePolicyText, operatorPolicy, operatorPolicyText, policyPath } from './setup-policies.ts';
+import { nodePolicy, nodePolicyText, operatorPolicy, operatorPolicyText, policyPath } from './policies.ts';
 
 /** A node as a setup needs to know it: a part of its description in `quorate.yaml`. */
 interface SetupNode {

@@ -11,15 +11,8 @@ import {
   readAuthRoles,
 } from '../../vault/setup/leftovers.ts';
 import { loginPath } from '../../vault/setup/logins.ts';
-import { hasSetupSettings, managedRole } from './setup.ts';
-import {
-  identifyPolicy,
-  nodePolicy,
-  operatorPolicy,
-  POLICIES_PATH,
-  policyPath,
-  policyPrefix,
-} from './setup-policies.ts';
+import { hasSetupSettings, managedRole } from './resources.ts';
+import { identifyPolicy, nodePolicy, operatorPolicy, POLICIES_PATH, policyPath, policyPrefix } from './policies.ts';
 
 type NodeConfig = WalletConfig['nodes'][string];
 

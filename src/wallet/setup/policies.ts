@@ -1,5 +1,5 @@
 import { type PolicyRule, policyText } from '../../vault/setup/resource.ts';
-import { envelopesPlace, statementsPlace } from './kv-store.ts';
+import { envelopesPlace, statementsPlace } from '../shares/kv-store.ts';
 
 export const POLICIES_PATH = 'sys/policies/acl';
 export const policyPath = (name: string): string => `${POLICIES_PATH}/${name}`;
