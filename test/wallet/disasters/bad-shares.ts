@@ -51,7 +51,7 @@ async function revertBadEpoch(wallet: PlayedWallet): Promise<void> {
   assertPrinted(await wallet.operator('status'), 'epoch 2 is committed', 'Epoch 1 is kept', 'quorate shares confirm');
   assertPrinted(await wallet.operator('verify'), 'Nothing shows yet that the shares of epoch 2 can sign');
   assert.equal(await wallet.sign('challenge'), undefined, 'the bad shares signed their challenge');
-  assertFailed(await wallet.on('north', 'confirm', ['--signature', '']), 'should have signed has failed');
+  assertFailed(await wallet.on('north', 'confirm', ['--signature', '']), 'quorate shares revert');
   assertFailed(await wallet.on('north', 'confirm', ['--signature', '01'.repeat(64)]), 'quorate shares revert');
   await wallet.commit((node) => wallet.on(node, 'revert', ['--to', '1', ...WAIT]));
   await wallet.confirm();
