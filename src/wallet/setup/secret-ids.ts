@@ -7,6 +7,7 @@ import { fillExclusive } from '../../core/files/files.ts';
 import { makeFolder } from '../../core/files/make-folder.ts';
 import type { Session } from '../../vault/peer.ts';
 import type { Members } from '../../vault/responses.ts';
+import { serverCli } from '../../vault/server-cli.ts';
 import { managedRole } from './resources.ts';
 import type { NodeSession } from './leftovers.ts';
 
@@ -96,7 +97,7 @@ async function destroySecretId({ node, session, rolePath, file }: SecretIdFile, 
     throw new QuorateError(
       'lease-unrevoked',
       `${file} could not be written, and the new secret id of ${node} could not be destroyed: ${error.message}`,
-      { hint: `Destroy it on the cluster of ${node}: bao write ${path} secret_id_accessor=${accessor}` },
+      { hint: `Destroy it on the cluster of ${node}: ${serverCli()} write ${path} secret_id_accessor=${accessor}` },
     );
   }
 }

@@ -31,7 +31,7 @@ describe('adding to a document', () => {
     expect(appendYaml(TEXT, ['policy'], { 'largest-clock-skew-seconds': 9 })).toContain(
       'policy: { smallest-threshold: 3, largest-clock-skew-seconds: 9 }',
     );
-    expect(appendYaml('a:\r\n  b: 1\r\n', ['a'], { c: 2 })).toBe('a:\r\n  b: 1\r\n  c: 2\n');
+    expect(appendYaml('a:\r\n  b: 1\r\n', ['a'], { c: 2 })).toBe('a:\r\n  b: 1\r\n  c: 2\r\n');
   });
 
   it('knows what is there', () => {
