@@ -248,7 +248,7 @@ describe('without quorate on the PATH', () => {
   it('takes that of its own checkout', async () => {
     // With what `npm test` has installed, so that nothing is fetched, and nothing of this checkout is touched.
     const checkout = await temporaryFolder();
-    const parts = ['bin', 'ceremonies', 'dist', 'node_modules', 'package.json', 'package-lock.json', 'src'];
+    const parts = ['bin', 'ceremonies', 'dist', 'examples', 'node_modules', 'package.json', 'package-lock.json', 'src'];
     const copied = [...parts, 'rolldown.config.ts', '.setup/stamps', '.setup/node'];
     const present = copied.filter((path) => existsSync(join(ROOT, path)));
     await promisify(execFile)('cp', ['-a', '--parents', ...present, checkout], { cwd: ROOT });

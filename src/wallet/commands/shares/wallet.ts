@@ -11,6 +11,7 @@ import { logIn } from '../../../cli/log-in.ts';
 import type { ClusterChoice } from '../../../cli/connect-cluster.ts';
 import type { Wallet } from '../../shares/epochs.ts';
 import type { Node } from '../../shares/ports.ts';
+import { absentSigner } from '../../shares/signing.ts';
 import { holdSession, readNodeToken } from './token.ts';
 
 /** A wallet as quorate.yaml describes it, and as its statements are checked against it. */
@@ -168,7 +169,6 @@ export async function openKeys(
   if (absent === undefined) return opened;
   const isOtherNode = [...known.wallet.nodes.values()].includes(key);
   if (!reading || isOtherNode || (await keys.epochs().catch(() => [])).length === 0) throw absent;
-  const { absentSigner } = await import('../../shares/signing.ts');
   return { ...opened, keys: { ...keys, signer: absentSigner(absent) } };
 }
 
