@@ -54,7 +54,9 @@ export async function lookForOperations(run: Pick<Run, 'cluster' | 'login' | 'si
       if (peer.namespace === '' && (await sealOf(peer, { signal: run.signal, timeout: LOOK_TIMEOUT }))?.sealed === true)
         return;
       try {
-        underWay.push(...(await withSession(run, peer, (session) => held(session, hasNewLeader))));
+        const look = (): Promise<readonly UnderWay[]> =>
+          withSession(run, peer, (session) => held(session, hasNewLeader));
+        underWay.push(...(await whileRedirected(look, run.signal)));
       } catch (error) {
         assertFault(error);
         unknown.push({ peer: peer.name, code: error.code, why: error.message });
@@ -62,6 +64,21 @@ export async function lookForOperations(run: Pick<Run, 'cluster' | 'login' | 'si
     }),
   );
   return { underWay: await eachOnce(run, underWay), unknown };
+}
+
+const FORWARDING_TIMEOUT_MS = 10_000;
+
+/** Just after an unseal or an election, a standby of Vault can redirect a login that it otherwise forwards (2.0.1). */
+export async function whileRedirected<T>(request: () => Promise<T>, signal: AbortSignal): Promise<T> {
+  const deadline = Date.now() + FORWARDING_TIMEOUT_MS;
+  for (;;) {
+    try {
+      return await request();
+    } catch (error) {
+      if (!isQuorateError(error, 'server-redirect') || signal.aborted || Date.now() > deadline) throw error;
+      await sleep(POLL);
+    }
+  }
 }
 
 /** Generations of root tokens are passed on to the active peer: every peer tells of the same one, and it counts there. */

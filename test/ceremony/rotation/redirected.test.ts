@@ -1,0 +1,17 @@
+import { expect, it, vi } from 'vitest';
+import { whileRedirected } from '../../../src/ceremony/rotation/under-way.ts';
+import { QuorateError } from '../../../src/core/errors.ts';
+
+const { signal } = new AbortController();
+
+it('asks a standby again while it redirects', async () => {
+  const request = vi.fn<() => Promise<string>>().mockResolvedValue('answer');
+  request.mockRejectedValueOnce(new QuorateError('server-redirect', 'redirected'));
+  expect(await whileRedirected(request, signal)).toBe('answer');
+});
+
+it('does not repeat a request that failed for another reason', async () => {
+  const request = vi.fn<() => Promise<string>>().mockRejectedValue(new QuorateError('denied', 'denied'));
+  await expect(whileRedirected(request, signal)).rejects.toMatchObject({ code: 'denied' });
+  expect(request).toHaveBeenCalledOnce();
+});
