@@ -1,5 +1,6 @@
 import { QuorateError } from '../core/errors.ts';
-import { base64Value, hexValue } from './share-text.ts';
+import { hexValue } from '../core/hex.ts';
+import { base64Value } from './share-text.ts';
 
 const SHAPE = 'A share is 66 hexadecimal or 44 base64 characters.';
 const COUNT = `${SHAPE} Blanks do not count.`;

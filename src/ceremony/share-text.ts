@@ -1,3 +1,5 @@
+import { decodeHex } from '../core/hex.ts';
+
 /*
  * Finds shares in what people have them in: bare, in the text or the JSON that `operator init` prints, in a mail or the
  * entry of a password manager, in a Kubernetes secret. All in bytes, which are wiped, as text could not be.
@@ -107,21 +109,6 @@ function blankAt(text: Uint8Array, at: number): number {
     : 0;
 }
 
-function decodeHex(text: Uint8Array, size: number): Uint8Array | undefined {
-  if (text.length !== size * 2) return undefined;
-  const bytes = new Uint8Array(size);
-  for (let index = 0; index < text.length; index += 2) {
-    const high = hexValue(text[index]);
-    const low = hexValue(text[index + 1]);
-    if (high < 0 || low < 0) {
-      bytes.fill(0);
-      return undefined;
-    }
-    bytes[index / 2] = high * 16 + low;
-  }
-  return bytes;
-}
-
 /** Standard or for URLs, padded or not. */
 function decodeBase64(text: Uint8Array): Uint8Array | undefined {
   let length = text.length;
@@ -149,13 +136,6 @@ function decodeBase64(text: Uint8Array): Uint8Array | undefined {
   if ((held & ((1 << bits) - 1)) === 0) return bytes;
   bytes.fill(0);
   return undefined;
-}
-
-/** Of a hexadecimal digit; -1 for anything else. */
-export function hexValue(character = 0): number {
-  if (character >= 0x30 && character <= 0x39) return character - 0x30;
-  const letter = character | 0x20;
-  return letter >= 0x61 && letter <= 0x66 ? letter - 0x57 : -1;
 }
 
 /** Of a digit of base64, standard or for URLs; -1 for anything else. */

@@ -1,5 +1,6 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { QuorateError } from '../core/errors.ts';
+import { hexText } from '../core/hex.ts';
 import { Secret } from '../core/secret.ts';
 import { utf8OrBytes } from '../core/text.ts';
 import { diagnose } from './share-diagnosis.ts';
@@ -81,20 +82,7 @@ function withShares<T>(raw: Uint8Array, size: number, use: (found: readonly Uint
 
 /** The share's text as the server takes it: lower-case hexadecimal, as ASCII bytes. The caller wipes it. */
 export function shareText(share: Share): Secret {
-  return share.bytes.expose(hexText);
-}
-
-function hexText(bytes: Uint8Array): Secret {
-  const text = new Uint8Array(bytes.length * 2);
-  try {
-    for (const [index, byte] of bytes.entries()) {
-      text[index * 2] = hexDigit(byte >> 4);
-      text[index * 2 + 1] = hexDigit(byte & 15);
-    }
-    return new Secret(text);
-  } finally {
-    text.fill(0);
-  }
+  return share.bytes.expose((bytes) => hexText(bytes));
 }
 
 /**
@@ -124,8 +112,4 @@ function makeShare(bytes: Uint8Array): Share {
     });
   }
   return { bytes: new Secret(bytes), x: x.toString(16).padStart(2, '0') };
-}
-
-function hexDigit(value: number): number {
-  return value < 10 ? 0x30 + value : 0x57 + value;
 }

@@ -2,6 +2,7 @@ import { randomFillSync } from 'node:crypto';
 import type { BackupConfig, BackupCustodian } from '../../config/wallet-backup.ts';
 import { defined } from '../../core/defined.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
+import { hexText } from '../../core/hex.ts';
 import type { OpenPgp, PublicKeyFacts } from '../../core/openpgp/openpgp.ts';
 import { sha256 } from '../shares/envelope.ts';
 import type { EpochView, Wallet } from '../shares/epochs.ts';
@@ -20,7 +21,7 @@ import {
   type SignedManifest,
   verifyManifest,
 } from './manifest.ts';
-import { openBackup, PASSPHRASE_BYTES, splitPassphrase, toHex } from './pieces.ts';
+import { openBackup, PASSPHRASE_BYTES, splitPassphrase } from './pieces.ts';
 
 /** A backup in memory. Every file is encrypted. */
 export interface Backup {
@@ -53,7 +54,7 @@ export async function createBackup(
   const { openpgp } = tools;
   const keys = await loadCustodianKeys(config, tools);
   const random = randomFillSync(new Uint8Array(PASSPHRASE_BYTES));
-  const passphrase = toHex(random);
+  const passphrase = hexText(random);
   const pieces = await splitPassphrase(random, keys.length, config.threshold).finally(() => random.fill(0));
   try {
     const { header, shares } = await withOwnShare(wallet, node, epoch, async (own) => ({
@@ -102,7 +103,7 @@ export async function createBackup(
 }
 
 /** @throws QuorateError `key-unusable` for a key that cannot be used, or is not the pinned one; `file-missing`. */
-export async function loadCustodianKeys(
+async function loadCustodianKeys(
   { custodians }: BackupConfig,
   { openpgp, readKey }: BackupTools,
 ): Promise<readonly { readonly custodian: BackupCustodian; readonly key: PublicKeyFacts }[]> {

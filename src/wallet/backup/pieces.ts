@@ -1,7 +1,8 @@
 import { pieceName } from '../../config/wallet-backup.ts';
 import { QuorateError } from '../../core/errors.ts';
+import { decodeHex, hexText } from '../../core/hex.ts';
 import type { OpenPgp } from '../../core/openpgp/openpgp.ts';
-import { Secret } from '../../core/secret.ts';
+import type { Secret } from '../../core/secret.ts';
 import { combineShares, splitSecret } from '../../core/shamir.ts';
 import { utf8OrBytes, wordIn } from '../../core/text.ts';
 import { assertSaltedShare, sha256 } from '../shares/envelope.ts';
@@ -13,43 +14,23 @@ import { invalidBackup, type Manifest, type ManifestCustodian, SHARES_FILE } fro
  */
 
 export const PASSPHRASE_BYTES = 32;
-const LINE_FEED = 0x0a;
-const DIGITS = new TextEncoder().encode('0123456789abcdef');
 
 /** The caller wipes the pieces. */
 export async function splitPassphrase(bytes: Uint8Array, count: number, threshold: number): Promise<Secret[]> {
   return (await splitSecret(bytes, count, threshold)).map((share) => {
     try {
-      return toHex(share, true);
+      return hexText(share, '\n');
     } finally {
       share.fill(0);
     }
   });
 }
 
-/** Hexadecimal without a string in between, which could not be wiped. */
-export function toHex(bytes: Uint8Array, asLine = false): Secret {
-  const text = new Uint8Array(2 * bytes.length + (asLine ? 1 : 0)).fill(LINE_FEED);
-  for (const [at, byte] of bytes.entries()) text.set([DIGITS[byte >> 4] ?? 0, DIGITS[byte & 15] ?? 0], 2 * at);
-  try {
-    return new Secret(text);
-  } finally {
-    text.fill(0);
-  }
-}
-
 /** The bytes of a piece as a person may have typed or saved it; undefined for any other text. */
 function decodePiece(piece: Secret): Uint8Array | undefined {
   const text = piece.expose(utf8OrBytes);
   try {
-    const digits = wordIn(text);
-    if (digits.length !== 2 * (PASSPHRASE_BYTES + 1)) return undefined;
-    const valueAt = (at: number): number => {
-      const code = digits[at] ?? 0;
-      return DIGITS.indexOf(code >= 0x41 && code <= 0x46 ? code + 0x20 : code);
-    };
-    if (digits.some((_, at) => valueAt(at) < 0)) return undefined;
-    return new Uint8Array(digits.length / 2).map((_, at) => 16 * valueAt(2 * at) + valueAt(2 * at + 1));
+    return decodeHex(wordIn(text), PASSPHRASE_BYTES + 1);
   } finally {
     text.fill(0);
   }
@@ -81,7 +62,7 @@ export function identifyPiece(
       hint: "A piece has 66 hexadecimal digits. Give the custodian's file from the backup's pieces folder.",
     });
   }
-  const line = toHex(bytes, true);
+  const line = hexText(bytes, '\n');
   const x = (bytes.at(-1) ?? 0).toString(16).padStart(2, '0');
   const hash = line.expose(sha256);
   line.wipe();
@@ -112,7 +93,7 @@ export async function openBackup(
   const bytes = await combineShares(decoded).finally(() => {
     for (const one of decoded) one.fill(0);
   });
-  const passphrase = toHex(bytes);
+  const passphrase = hexText(bytes);
   bytes.fill(0);
   const salted = await openpgp.decryptWithPassphrase(shares, passphrase).finally(() => {
     passphrase.wipe();
