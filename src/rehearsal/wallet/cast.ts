@@ -12,7 +12,7 @@ export interface RehearsalNode {
 
 /** The node that is lost and restored. */
 export const NORTH: RehearsalNode = { name: 'north', region: 'eu', custodians: ['Anna', 'Bert', 'Cora'] };
-export const SOUTH: RehearsalNode = { name: 'south', region: 'us', custodians: ['Dora', 'Emil', 'Finn'] };
+const SOUTH: RehearsalNode = { name: 'south', region: 'us', custodians: ['Dora', 'Emil', 'Finn'] };
 export const NODES = [NORTH, SOUTH] as const;
 export const BACKUP_THRESHOLD = 2;
 

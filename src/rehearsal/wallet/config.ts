@@ -46,7 +46,7 @@ export function renderWalletConfig(
   return renderYaml(config, { comment: 'A rehearsal: temporary clusters and made-up custodians on this machine.' });
 }
 
-/** The record of the restore names the cluster, and so shows that it is from a rehearsal. */
+/** The name shows in the output and in the record that the cluster is a temporary one. */
 function nameCluster({ region }: RehearsalNode): string {
   return `${REHEARSAL_CLUSTER}-${region}`;
 }

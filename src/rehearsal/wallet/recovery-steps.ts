@@ -3,12 +3,13 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { signerName } from '../../ceremony/record/participants.ts';
 import { invitationWords, parseInvitation } from '../../ceremony/remote/invitation.ts';
-import { EXIT, QuorateError } from '../../core/errors.ts';
+import { EXIT } from '../../core/errors.ts';
 import { readText, writeExclusive } from '../../core/files/files.ts';
 import { personNamed } from '../custodians.ts';
 import { BACKUP_THRESHOLD, FILES, FOLDERS, NODES, NORTH, OPERATOR, WALLET } from './cast.ts';
 import { buildNodeCommand, buildSignCommand, buildSignerOptions, selectKeyring } from './commands.ts';
 import type { Scene } from './scene.ts';
+import { createCancelledError } from './shell.ts';
 import { enrollNode } from './wallet-steps.ts';
 
 /* The steps from the loss of a node to the verified record of its restore. */
@@ -81,7 +82,7 @@ async function waitForInvitation({ directory, signal }: Scene): Promise<string> 
     if (name !== undefined) return join(FOLDERS.handover, name);
     await sleep(POLL_INTERVAL_MS);
   }
-  throw new QuorateError('cancelled', 'the rehearsal was interrupted');
+  throw createCancelledError();
 }
 
 /** @returns whether the record verifies, with the signatures of all its participants. */

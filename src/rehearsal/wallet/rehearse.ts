@@ -13,7 +13,7 @@ import { startNodeCluster } from './clusters.ts';
 import { type NextCommands, suggestCommands } from './next-commands.ts';
 import { destroyNode, replaceSigningKey, restoreShare, signAndVerifyRecord } from './recovery-steps.ts';
 import type { Scene } from './scene.ts';
-import { Shell } from './shell.ts';
+import { createCancelledError, Shell } from './shell.ts';
 import { type RehearsedStep, Transcript } from './transcript.ts';
 import {
   backUpShares,
@@ -160,8 +160,4 @@ function rejectOnAbort(signal: AbortSignal): Promise<never> {
     if (signal.aborted) cancel();
     else signal.addEventListener('abort', cancel, { once: true });
   });
-}
-
-function createCancelledError(): QuorateError {
-  return new QuorateError('cancelled', 'the rehearsal was interrupted');
 }

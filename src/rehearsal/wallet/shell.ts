@@ -89,7 +89,7 @@ export class Shell {
   }
 
   #assertOpen(): void {
-    if (this.#isClosed) throw new QuorateError('cancelled', 'the rehearsal was interrupted');
+    if (this.#isClosed) throw createCancelledError();
   }
 
   #listGroups(): number[] {
@@ -99,4 +99,8 @@ export class Shell {
   #guard(): Promise<void> {
     return this.#watchdog.guard(this.#listGroups());
   }
+}
+
+export function createCancelledError(): QuorateError {
+  return new QuorateError('cancelled', 'the rehearsal was interrupted');
 }

@@ -13,12 +13,11 @@ import type { Node } from '../shares/ports.ts';
 import { publishBackup } from '../shares/retire.ts';
 import { type Backup, type BackupTools, createBackup } from './create.ts';
 import {
+  listEncryptedFiles,
   MANIFEST_FILE,
-  pieceFile,
   PIECES_FOLDER,
   readBackupFile,
   readManifest,
-  SHARES_FILE,
   SIGNATURE_FILE,
   verifyManifest,
 } from './manifest.ts';
@@ -138,10 +137,9 @@ async function readBackup(
 ): Promise<{ readonly backup: Backup; readonly commit: string | undefined }> {
   const signed = await readManifest(folder);
   const { commit } = verifyManifest(wallet, signed);
-  const { shares, custodians } = signed.manifest;
-  const files = new Map([[SHARES_FILE, await readBackupFile(folder, SHARES_FILE, shares)]]);
-  for (const { name, encrypted } of custodians) {
-    files.set(pieceFile(name), await readBackupFile(folder, pieceFile(name), encrypted));
+  const files = new Map<string, Uint8Array>();
+  for (const [file, hash] of listEncryptedFiles(signed.manifest)) {
+    files.set(file, await readBackupFile(folder, file, hash));
   }
   return { backup: { signed, files }, commit };
 }

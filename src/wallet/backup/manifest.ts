@@ -107,18 +107,20 @@ export async function readBackupFile(folder: string, file: string, hash?: string
     throw isQuorateError(error, 'file-missing') ? invalidBackup(`${join(folder, file)} is missing`) : error;
   });
   if (hash === undefined || sha256(bytes) === hash) return bytes;
-  if (sha256(asWritten(bytes)) === hash) return asWritten(bytes);
+  const normalised = asWritten(bytes);
+  if (sha256(normalised) === hash) return normalised;
   throw invalidBackup(`${join(folder, file)} is damaged: it does not match the manifest`);
+}
+
+/** The path and the hash of each encrypted file of a backup. */
+export function listEncryptedFiles({ shares, custodians }: Manifest): readonly (readonly [string, string])[] {
+  return [[SHARES_FILE, shares], ...custodians.map(({ name, encrypted }) => [pieceFile(name), encrypted] as const)];
 }
 
 /** The problems of the encrypted files in a backup's folder, one message for each. */
 export async function findDamage(folder: string, { manifest }: SignedManifest): Promise<string[]> {
-  const files = [
-    [SHARES_FILE, manifest.shares] as const,
-    ...manifest.custodians.map(({ name, encrypted }) => [pieceFile(name), encrypted] as const),
-  ];
   const problems: string[] = [];
-  for (const [file, hash] of files) {
+  for (const [file, hash] of listEncryptedFiles(manifest)) {
     await readBackupFile(folder, file, hash).catch((error: unknown) => {
       assertFault(error);
       problems.push(error.message);

@@ -1,7 +1,7 @@
 import { isChecked } from './commitment.ts';
 import type { Header } from './envelope.ts';
-import { ABANDONED, describeSet, type EpochView, isHopeless, viewOf, type Wallet, type WalletView } from './epochs.ts';
-import { conflict, followed, lastSigned, publish, rememberCommitted, stateOf } from './node-state.ts';
+import { ABANDONED, describeSet, type EpochView, isHopeless, type Wallet, type WalletView } from './epochs.ts';
+import { conflict, lastSigned, publish, readNodeView, rememberCommitted, stateOf } from './node-state.ts';
 import { destroyEpoch, findLoss, heldEpochs, publishAcknowledged, reportReadable } from './own-share.ts';
 import type { Node, NodeState } from './ports.ts';
 import { statementText } from './statement.ts';
@@ -14,7 +14,7 @@ import { statementText } from './statement.ts';
  */
 export function abandon(wallet: Wallet, node: Node, epoch: number): Promise<'epoch' | 'share'> {
   return node.state.exclusively(async () => {
-    const view = followed(wallet, await stateOf(node), viewOf(wallet, await node.store.statements()));
+    const { view } = await readNodeView(wallet, node);
     const current = view.epochs.get(view.committed);
     const isAwaited = current?.epoch === epoch && !current.acknowledged.has(node.name);
     if (!isAwaited || (await findLoss(wallet, node, current)) === undefined) {

@@ -20,13 +20,6 @@ export interface BootedShare {
   readonly challenge: string;
 }
 
-export interface BootedShare {
-  readonly epoch: number;
-  readonly header: Header;
-  readonly share: Uint8Array;
-  readonly commitment: CommitmentCheck;
-}
-
 export interface Boot {
   /** The committed epoch first; the one before it too while not every node has acknowledged the move. */
   readonly shares: readonly [BootedShare, ...BootedShare[]];

@@ -1,4 +1,3 @@
-import { createHash } from 'node:crypto';
 import { isChecked } from './commitment.ts';
 import { hashOf } from './envelope.ts';
 import {
@@ -19,7 +18,7 @@ import { statementText } from './statement.ts';
 
 /** The message of an epoch's test signature, in hexadecimal. As a hash of a fixed text, it cannot be a transaction. */
 export function challengeOf({ commit = '' }: EpochView): string {
-  return createHash('sha256').update(`quorate-challenge/1\n${commit}`).digest('hex');
+  return hashOf(`quorate-challenge/1\n${commit}`);
 }
 
 /** The reports of a node's backups that were made for its present custodians. */

@@ -50,12 +50,21 @@ export function followed(wallet: Wallet, state: NodeState, view: WalletView): Wa
   });
 }
 
-/** The wallet as this node follows it. @throws QuorateError `epoch-uncommitted`, and as `stateOf` and `followed`. */
+/** Reads the node's state, and then the wallet as the node follows it. @throws QuorateError as `stateOf` and `followed`. */
+export async function readNodeView(
+  wallet: Wallet,
+  node: Node,
+): Promise<{ readonly state: NodeState; readonly view: WalletView }> {
+  const state = await stateOf(node);
+  return { state, view: followed(wallet, state, viewOf(wallet, await node.store.statements())) };
+}
+
+/** The epoch that this node follows. @throws QuorateError `epoch-uncommitted`, and as `readNodeView`. */
 export async function committedEpoch(
   wallet: Wallet,
   node: Node,
 ): Promise<{ readonly view: WalletView; readonly current: EpochView }> {
-  const view = followed(wallet, await stateOf(node), viewOf(wallet, await node.store.statements()));
+  const { view } = await readNodeView(wallet, node);
   return { view, current: requireCommitted(wallet, view) };
 }
 

@@ -2,17 +2,8 @@ import { QuorateError } from '../../core/errors.ts';
 import { discardDeadEpochs, isOver } from './abandon.ts';
 import { hasAutomaticEvidence, isGoingBack, lostNodes, missingBackups, unconfirmedNodes } from './confirmation.ts';
 import { hashOf } from './envelope.ts';
-import {
-  allAcknowledged,
-  COMMIT,
-  commitOf,
-  type EpochView,
-  isLost,
-  viewOf,
-  type Wallet,
-  type WalletView,
-} from './epochs.ts';
-import { conflict, followed, publish, rememberCommitted, stateOf } from './node-state.ts';
+import { allAcknowledged, COMMIT, commitOf, type EpochView, isLost, type Wallet, type WalletView } from './epochs.ts';
+import { conflict, publish, readNodeView, rememberCommitted, stateOf } from './node-state.ts';
 import { findLoss, publishAcknowledged, readOwnHeader, reportReadable } from './own-share.ts';
 import type { Node, NodeState } from './ports.ts';
 import { checkOwnShare, confirmUnattended, publishBackup, retire } from './retire.ts';
@@ -58,8 +49,7 @@ export type Advance =
  */
 export function advance(wallet: Wallet, node: Node): Promise<Advance> {
   return node.state.exclusively(async () => {
-    const state = await stateOf(node);
-    const view = followed(wallet, state, viewOf(wallet, await node.store.statements()));
+    const { state, view } = await readNodeView(wallet, node);
     const current = view.epochs.get(view.committed);
     const followedNow = current && (await follow(wallet, node, state, current));
     if (followedNow !== undefined) return followedNow;

@@ -1,7 +1,7 @@
-import { createHash } from 'node:crypto';
 import type { WalletConfig } from '../../config/config.ts';
 import { type BackupConfig, identitiesOf } from '../../config/wallet-backup.ts';
 import { defined } from '../../core/defined.ts';
+import { hashOf } from './envelope.ts';
 import type { Wallet } from './epochs.ts';
 
 /** The wallet that quorate.yaml describes, as statements are checked against it. */
@@ -27,7 +27,5 @@ export function pinnedWallet(name: string, config: WalletConfig): Wallet {
 /** The hash by which statements name a backup's threshold and custodians. */
 export function hashCustodians({ threshold, custodians }: BackupConfig): string {
   const people = custodians.map((one) => identitiesOf(one).join(' ')).sort();
-  return createHash('sha256')
-    .update(JSON.stringify([threshold, people]))
-    .digest('hex');
+  return hashOf(JSON.stringify([threshold, people]));
 }

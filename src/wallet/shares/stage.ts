@@ -4,8 +4,8 @@ import { QuorateError } from '../../core/errors.ts';
 import { abandonEpoch, findOpenVote, isOver, namesRun } from './abandon.ts';
 import { type CommitmentCheck, verifyCommitment } from './commitment.ts';
 import { assertShareSize, type Header, sealShare, SHARE } from './envelope.ts';
-import { describeSet, emptyEpoch, isHopeless, STAGED, viewOf, type Wallet, type WalletView } from './epochs.ts';
-import { conflict, followed, publish, rememberCommitted, stateOf } from './node-state.ts';
+import { describeSet, emptyEpoch, isHopeless, STAGED, type Wallet, type WalletView } from './epochs.ts';
+import { conflict, publish, readNodeView, rememberCommitted, stateOf } from './node-state.ts';
 import { findLoss, heldEpochs, ownEnvelope, type OwnShare, reportReadable, withOwnShare } from './own-share.ts';
 import type { Node, NodeState } from './ports.ts';
 import { signStatement, statementText } from './statement.ts';
@@ -46,7 +46,7 @@ export function stage(wallet: Wallet, node: Node, given: NewShare): Promise<Stag
  */
 export function stageKept(wallet: Wallet, node: Node, from: number, epoch?: number): Promise<Staging> {
   return node.state.exclusively(async () => {
-    const view = followed(wallet, await stateOf(node), viewOf(wallet, await node.store.statements()));
+    const { view } = await readNodeView(wallet, node);
     if (from >= view.committed) {
       throw conflict(
         wallet,
@@ -110,8 +110,7 @@ export function earlierShare({ header, share }: Pick<OwnShare, 'header' | 'share
 
 async function stageLocked(wallet: Wallet, node: Node, given: NewShare): Promise<Staging> {
   assertShareSize(given.share);
-  const before = await stateOf(node);
-  const view = followed(wallet, before, viewOf(wallet, await node.store.statements()));
+  const { state: before, view } = await readNodeView(wallet, node);
   const headerAt = (epoch: number, previous = view.committed): Omit<Header, 'hash'> => ({
     wallet: wallet.name,
     node: node.name,

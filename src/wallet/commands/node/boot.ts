@@ -9,7 +9,6 @@ import { becomeProgram, findProgram, handOverBytes, refuseDisk } from '../../sha
 import { defineCommand } from '../../../cli/command.ts';
 import { wholeNumber } from '../../../cli/whole-number.ts';
 import {
-  knownWallet,
   type KnownWallet,
   nodeOf,
   nodeOptions,
@@ -23,7 +22,7 @@ import {
 import type { Node } from '../../shares/ports.ts';
 import type { Signer } from '../../shares/signing.ts';
 import { nextPause } from '../../../core/pause.ts';
-import { givenOptions, givenWallet } from '../shares/given-wallet.ts';
+import { givenOptions, nodeWallet } from '../shares/given-wallet.ts';
 
 const WAIT_SECONDS = 300;
 const FIRST_PAUSE = 500;
@@ -78,7 +77,7 @@ export const command = defineCommand({
     const found = exec ? findProgram(file, context.env['PATH'] ?? '') : undefined;
     const output = values.output === undefined ? undefined : resolve(context.cwd, values.output);
     if (output !== undefined) refuseDisk(dirname(output));
-    const known = givenWallet(context, name, values) ?? (await knownWallet(context, name, values));
+    const known = await nodeWallet(context, name, values);
     const node = nodeOf(context, values.node);
     const makeIdentity =
       values.tls === undefined

@@ -6,9 +6,8 @@ import { tableLines } from '../../../core/layout.ts';
 import { Secret } from '../../../core/secret.ts';
 import { isInMemory } from '../../shares/hand-over.ts';
 import type { Signer } from '../../shares/signing.ts';
-import { givenWallet } from '../shares/given-wallet.ts';
+import { nodeWallet } from '../shares/given-wallet.ts';
 import {
-  knownWallet,
   type KnownWallet,
   nodeOf,
   nodeOptions,
@@ -54,7 +53,7 @@ export const command = defineCommand({
     }
     if (check === true && output === STANDARD_OUTPUT) throw new QuorateError('usage', '--check takes a folder');
     if (values.name !== undefined && root !== true) throw new QuorateError('usage', '--name requires --root');
-    const known = givenWallet(context, name, values) ?? (await knownWallet(context, name, values));
+    const known = await nodeWallet(context, name, values);
     if (root === true) return createRoot(context, known, values, values.name ?? []);
     if (check === true) return checkAll(context, known, values, output);
     const node = nodeOf(context, values.node);

@@ -10,8 +10,9 @@ import type { Node } from '../../shares/ports.ts';
 import { confirm, type OfferedEvidence } from '../../shares/retire.ts';
 import { normaliseHex } from '../../shares/share-input.ts';
 import { deadlineOf, followWallet, reportProgress, waitOption } from './node-steps.ts';
-import { nodeWallet, onNodeOptions, openNode, walletArgument } from './open-node.ts';
+import { onNodeOptions, openNode, walletArgument } from './open-node.ts';
 import { parseEpoch } from './staged.ts';
+import { nodeWallet } from './given-wallet.ts';
 
 const options = {
   ...onNodeOptions,

@@ -6,7 +6,7 @@ import { wholeNumber } from '../../../cli/whole-number.ts';
 import type { Wallet } from '../../shares/epochs.ts';
 import { isPinnedKey } from '../../shares/signing.ts';
 import { isWalletName } from '../../shares/statement.ts';
-import { type KnownWallet, nodeOf, type NodeValues } from './wallet.ts';
+import { knownWallet, type KnownWallet, nodeOf, type NodeValues } from './wallet.ts';
 import { cliVariable } from '../../../vault/server-cli.ts';
 
 /** The options that say without a quorate.yaml what a node needs to know of its wallet. */
@@ -41,7 +41,7 @@ type GivenValues = OptionValues<typeof givenOptions> & Pick<NodeValues, 'node'>;
  * that quorate.yaml does.
  * @throws QuorateError `usage`. No value is quoted: somebody may put a secret there.
  */
-export function givenWallet(context: Context, name: string, values: GivenValues): KnownWallet | undefined {
+function givenWallet(context: Context, name: string, values: GivenValues): KnownWallet | undefined {
   const { env } = context;
   const pinned = values['signing-key'] ?? wordsOf(env['QUORATE_SIGNING_KEYS']);
   if (pinned.length === 0) {
@@ -119,4 +119,13 @@ function safeguardsIn(env: Context['env']): Omit<Wallet, 'name' | 'threshold' | 
 
 function wordsOf(variable = ''): readonly string[] {
   return variable.split(/\s+/).filter((one) => one !== '');
+}
+
+/** The wallet as a node knows it: from its environment, or else from quorate.yaml. */
+export async function nodeWallet(
+  context: Context,
+  name: string,
+  values: GivenValues & { readonly 'accept-shared-root'?: boolean },
+): Promise<KnownWallet> {
+  return givenWallet(context, name, values) ?? knownWallet(context, name, values);
 }

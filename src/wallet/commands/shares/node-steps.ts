@@ -3,8 +3,8 @@ import { isDeepStrictEqual } from 'node:util';
 import type { Context } from '../../../cli/context.ts';
 import { wholeNumber } from '../../../cli/whole-number.ts';
 import { EXIT, type Exit, QuorateError } from '../../../core/errors.ts';
-import { isLost, type Published, viewOf, type Wallet } from '../../shares/epochs.ts';
-import { followed, stateOf } from '../../shares/node-state.ts';
+import { isLost, type Published, type Wallet } from '../../shares/epochs.ts';
+import { readNodeView } from '../../shares/node-state.ts';
 import { type Advance, advance, type Pending } from '../../shares/node.ts';
 import { findLoss } from '../../shares/own-share.ts';
 import type { Node } from '../../shares/ports.ts';
@@ -72,7 +72,7 @@ async function renewBackup(wallet: Wallet, node: Node): Promise<void> {
   const { backUp } = node;
   if (backUp === undefined) return;
   await node.state.exclusively(async () => {
-    const view = followed(wallet, await stateOf(node), viewOf(wallet, await node.store.statements()));
+    const { view } = await readNodeView(wallet, node);
     const current = view.epochs.get(view.committed);
     if (current !== undefined && !isLost(current, node.name)) await publishBackup(node, await backUp(current));
   });
@@ -85,7 +85,7 @@ async function conclude(
   { did, waitsFor }: Omit<Progress, 'warnings'>,
   staged: number | undefined,
 ): Promise<string[]> {
-  const view = followed(wallet, await stateOf(node), viewOf(wallet, await node.store.statements()));
+  const { view } = await readNodeView(wallet, node);
   const isOpen = waitsFor === 'staging' || waitsFor === 'signatures';
   if (
     staged !== undefined &&

@@ -7,11 +7,9 @@ import { readBounded } from '../../../core/files/files.ts';
 import type { BackupPlan, Copy } from '../../backup/copies.ts';
 import { assertSeparateCustodians } from '../../backup/custodians.ts';
 import type { Node } from '../../shares/ports.ts';
-import { givenWallet } from './given-wallet.ts';
 import { createVerifier } from './verifier.ts';
 import {
   homeOf,
-  knownWallet,
   type KnownWallet,
   nodeOf,
   nodeOptions,
@@ -25,15 +23,6 @@ import {
 
 export const walletArgument = { name: 'WALLET', description: 'a wallet of quorate.yaml' } as const;
 export const onNodeOptions = { ...nodeOptions, ...walletOptions } as const;
-
-/** The wallet as a node knows it: from its environment, or else from quorate.yaml. */
-export async function nodeWallet(
-  context: Context,
-  name: string,
-  values: NodeValues & { readonly 'accept-shared-root'?: boolean },
-): Promise<KnownWallet> {
-  return givenWallet(context, name, values) ?? knownWallet(context, name, values);
-}
 
 /**
  * This machine as a node of the wallet, with its verifier and its backup folders. It is closed when the command ends.

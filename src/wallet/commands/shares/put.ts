@@ -19,7 +19,8 @@ import {
 import { type NewShare, stage } from '../../shares/stage.ts';
 import { epochOption, parseEpoch, reportStaged } from './staged.ts';
 import { deadlineOf, waitOption } from './node-steps.ts';
-import { nodeWallet, onNodeOptions, prepareNode, walletArgument } from './open-node.ts';
+import { onNodeOptions, prepareNode, walletArgument } from './open-node.ts';
+import { nodeWallet } from './given-wallet.ts';
 
 const options = {
   ...onNodeOptions,

@@ -10,11 +10,12 @@ import { republishRecord } from '../../shares/node-state.ts';
 import { relay } from '../../shares/relay.ts';
 import { statusOf } from '../../shares/status.ts';
 import { deadlineOf, FIRST_PAUSE_MS, followWallet, longer, pauseFor, reportProgress } from './node-steps.ts';
-import { nodeWallet, onNodeOptions, openNode, walletArgument } from './open-node.ts';
+import { onNodeOptions, openNode, walletArgument } from './open-node.ts';
 import { reportStatus } from './status-report.ts';
 import { exitFor, openStores } from './stores.ts';
 import { runPublicVerifier } from './verifier.ts';
 import { type DescribedWallet, knownWallet } from './wallet.ts';
+import { nodeWallet } from './given-wallet.ts';
 
 /** `quorate shares refresh WALLET`: brings the nodes to the next epoch; run by operators and, with --node, on each node. */
 export const command = defineCommand({

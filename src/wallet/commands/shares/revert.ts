@@ -3,8 +3,9 @@ import { wholeNumber } from '../../../cli/whole-number.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import { stageKept } from '../../shares/stage.ts';
 import { deadlineOf, waitOption } from './node-steps.ts';
-import { nodeWallet, onNodeOptions, openNode, walletArgument } from './open-node.ts';
+import { onNodeOptions, openNode, walletArgument } from './open-node.ts';
 import { epochOption, parseEpoch, reportStaged } from './staged.ts';
+import { nodeWallet } from './given-wallet.ts';
 
 /** `quorate shares revert WALLET`: stages a share that this node has kept as the next epoch. */
 export const command = defineCommand({

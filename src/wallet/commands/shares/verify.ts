@@ -6,11 +6,12 @@ import { verifyPublic } from '../../shares/commitment.ts';
 import type { Wallet } from '../../shares/epochs.ts';
 import type { Reached } from '../../shares/relay.ts';
 import { type CheckPublic, type Finding, type SeenStore, verifyWallet } from '../../shares/verify.ts';
-import { nodeWallet, onNodeOptions, openNode, walletArgument } from './open-node.ts';
+import { onNodeOptions, openNode, walletArgument } from './open-node.ts';
 import { warnOfSingleLoss } from './status-report.ts';
 import { exitFor, openStores } from './stores.ts';
 import { runVerifier } from './verifier.ts';
 import { type KnownWallet, knownWallet, type SharedRoot, sharedRootLines } from './wallet.ts';
+import { nodeWallet } from './given-wallet.ts';
 
 /** `quorate shares verify WALLET`: checks all stores without decrypting, or decrypts the share of the node that it runs on. */
 export const command = defineCommand({
