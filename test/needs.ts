@@ -41,12 +41,12 @@ type Need = keyof typeof NEEDS;
 /** The further needs of test files, by their paths. */
 const BY_PATH: readonly (readonly [RegExp, ...Need[]])[] = [
   [
-    /^test\/(?:ceremony|rehearsal|scenarios|faults|released|exec|core\/(?:programs|openpgp))\/|separation/,
+    /^test\/(?:ceremony|rehearsal|scenarios|faults|released|exec|credentials|core\/(?:programs|openpgp))\/|separation/,
     'gnupg',
     'ssh',
   ],
   [/^test\/(?:hsm|released)\/|^test\/rehearsal\/(?:seal|commands\/rehearse)\./, 'softhsm', 'addon'],
-  [/^test\/(?:database|action|exec\/commands)\//, 'postgresql'],
+  [/^test\/(?:database|action|exec\/commands|credentials\/lifecycle)[/.]/, 'postgresql'],
   [/^test\/(?:canary-wallet|wallet\/commands\/shares\/(?:put|backup|restore|replace-key))\./, 'gnupg', 'ssh'],
   [/^test\/wallet\/programs\//, 'dkls'],
   [/^test\/wallet\/disasters\//, 'dkls', 'gnupg', 'softhsm', 'addon'],

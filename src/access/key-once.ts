@@ -1,9 +1,8 @@
-import { randomBytes } from 'node:crypto';
 import * as v from 'valibot';
 import { QuorateError } from '../core/errors.ts';
 import { Secret } from '../core/secret.ts';
 import type { ClusterSession } from '../vault/peer.ts';
-import { keyIsBusy, SealedStore } from '../vault/sealed-store.ts';
+import { type Claim, IdempotencyKey, issueOnce } from '../credentials/idempotency.ts';
 import {
   endKey,
   endKeys,
@@ -15,7 +14,6 @@ import {
   type RoleAt,
 } from './keys.ts';
 
-const ROUNDS = 8;
 const HINT = 'Idempotency keys need the mounts and policies of quorate access setup.';
 
 /** What is stored, encrypted: first what is asked for, then the key. Earlier versions chose the secret first. */
@@ -56,50 +54,59 @@ export async function issueKeyOnce(
   ask: () => Promise<KeyRequest>,
   idempotencyKey: string,
 ): Promise<OnceKey> {
-  const store = await SealedStore.open(session, ['access', at.mount, at.role, idempotencyKey], HINT);
-  const own = new Set<string>();
   let afterEnded = false;
-  for (let round = 0; round < ROUNDS; round += 1) {
-    const { version, entry } = await store.read();
-    const claim = randomBytes(16).toString('hex');
-    if (entry === undefined || entry.state === 'ended') {
-      own.add(claim);
-      const box = await store.seal({ request: await ask() });
-      await store.replace(version, { state: 'claimed', claim, box });
-      continue;
-    }
-    const kept = await store.unseal(entry.box);
-    if (v.is(issued, kept)) {
-      const secret = Secret.fromText(kept.secret);
-      const key = await findSecret(session, at, secret);
-      if (entry.state === 'issued' && key !== undefined) {
-        const replaced = (await listKeys(session, at)).some(({ replaces }) => replaces === key.accessor);
-        return { ...key, secret, again: true, afterEnded, replaced };
-      }
-      secret.wipe();
-      // An earlier version of quorate died before it gave it to anybody.
-      if (key !== undefined) await endKey(session, at, key.accessor);
-      else afterEnded ||= entry.state === 'issued';
-      await store.replace(version, { state: 'ended', claim, box: '' });
-      continue;
-    }
-    if (!v.is(claimed, kept)) throw new QuorateError('server-response', 'what is stored for the key is no secret id');
-    const key = await issueKey(session, at, kept.request, { claim: entry.claim });
-    let counts = false;
-    try {
-      const box = await store.seal({ secret: key.secret.exposeText() });
-      counts = await store.replace(version, { state: 'issued', claim, box });
-    } finally {
-      if (!counts) {
-        key.secret.wipe();
-        await endKey(session, at, key.accessor);
-      }
-    }
-    if (!counts) continue;
-    if (!own.has(entry.claim)) {
-      await endKeys(session, at, (one) => one.claim === entry.claim && one.accessor !== key.accessor);
-    }
-    return { ...key, ...FIRST, afterEnded };
+  /** The ID of another job's claim, under which that job may have created a key too. */
+  let sharedClaim: string | undefined;
+  const claimFor = (request: KeyRequest, isShared: boolean): Claim<OnceKey> => ({
+    content: { request },
+    async issue(claim) {
+      sharedClaim = isShared ? claim : undefined;
+      return { ...(await issueKey(session, at, request, { claim })), ...FIRST, afterEnded };
+    },
+  });
+  const findStored = async (text: string): Promise<IssuedKey | undefined> => {
+    const secret = Secret.fromText(text);
+    const found = await findSecret(session, at, secret);
+    if (found !== undefined) return { ...found, secret };
+    secret.wipe();
+    return undefined;
+  };
+  const discard = async ({ secret, accessor }: IssuedKey): Promise<void> => {
+    secret.wipe();
+    await endKey(session, at, accessor);
+  };
+
+  const key = await issueOnce<OnceKey>(
+    IdempotencyKey.at(session, ['access', at.mount, at.role, idempotencyKey], HINT),
+    {
+      async restore(content) {
+        if (!v.is(issued, content)) throw notASecretId();
+        const stored = await findStored(content.secret);
+        afterEnded ||= stored === undefined;
+        if (stored === undefined) return undefined;
+        const replaced = (await listKeys(session, at)).some(({ replaces }) => replaces === stored.accessor);
+        return { ...stored, again: true, afterEnded, replaced };
+      },
+      async takeOver(content) {
+        if (!v.is(issued, content)) {
+          if (!v.is(claimed, content)) throw notASecretId();
+          return claimFor(content.request, true);
+        }
+        // An earlier version of quorate died before it handed the key out.
+        const stored = await findStored(content.secret);
+        if (stored !== undefined) await discard(stored);
+        return undefined;
+      },
+      claim: async () => claimFor(await ask(), false),
+      serialize: ({ secret }) => ({ secret: secret.exposeText() }),
+      discard,
+    },
+  );
+  if (!key.again && sharedClaim !== undefined) {
+    await endKeys(session, at, ({ claim, accessor }) => claim === sharedClaim && accessor !== key.accessor);
   }
-  throw keyIsBusy();
+  return key;
 }
+
+const notASecretId = (): QuorateError =>
+  new QuorateError('server-response', 'the entry of this idempotency key is not a secret ID');

@@ -2,8 +2,8 @@ import { plain, type PolicyRule, policyText, type Resource } from '../vault/setu
 import { loginPath, loginResources, type SetupLogin } from '../vault/setup/logins.ts';
 import type { Flavour } from '../vault/flavour.ts';
 import { IDEMPOTENCY_HEADER } from '../vault/idempotency-key.ts';
-import { keyRole } from '../exec/providers/transit.ts';
-import { storeResources, storeRules } from '../vault/sealed-store.ts';
+import { keyRole } from '../credentials/providers/transit-token.ts';
+import { storeResources, storeRules } from '../credentials/idempotency-store.ts';
 import { keyLogin, keyRules } from './engines/key-login.ts';
 import type { AccessRole, AccessSetup, LoadedAccess } from './schema.ts';
 

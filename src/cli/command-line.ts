@@ -43,8 +43,10 @@ export async function runCommandLine(
       const mistaken = asksForHelp ? undefined : singleDash(own);
       if (mistaken !== undefined) throw mistaken;
     },
-    run: async (command, given) => {
+    run: async (command, given, repeated) => {
       refuseSecretWords(command, given, Math.max(others.length - 1, 0));
+      for (const name of repeated)
+        streams.stderr.write(`warning  --${name} is given more than once: the last one is used\n`);
       exit = await run(command, given, streams);
     },
   });

@@ -37,6 +37,8 @@ interface LoginOptions {
   readonly unchecked?: boolean;
   /** A token that quorate made is not revoked when the command ends: something hangs on it that outlives the command. */
   readonly lasting?: boolean;
+  /** Cancels the login, in place of the command's own signal. */
+  readonly signal?: AbortSignal | undefined;
 }
 
 /** The administrator's login for as long as a command runs. */
@@ -77,7 +79,11 @@ export interface Context {
    * Logs in to a cluster by `logInAt`, at the peer that leads; the session goes where the leadership goes.
    * @throws QuorateError as `logInAt`; the last peer's fault when none answers.
    */
-  atLeader(peers: readonly Peer[], logInAt: (peer: Peer) => Promise<Login>): Promise<ClusterLogin>;
+  atLeader(
+    peers: readonly Peer[],
+    logInAt: (peer: Peer) => Promise<Login>,
+    signal?: AbortSignal,
+  ): Promise<ClusterLogin>;
   /**
    * The cluster's peers, and logins on them, in the root or in a namespace with a seal of its own: see `enterNamespace`.
    * `logIn` logs in on the servers themselves.
@@ -138,13 +144,13 @@ export async function createContext(
   /** Whether it was said which of two servers is meant. */
   let isSaid = false;
   let config: Promise<Config | undefined> | undefined;
-  const logIn = async (peer: Peer, auth: AuthSettings, unchecked: boolean): Promise<Login> => {
+  const logIn = async (peer: Peer, auth: AuthSettings, unchecked: boolean, cancel?: AbortSignal): Promise<Login> => {
     const { login } = await import('../vault/login/login.ts');
     if (auth.method === 'jwt' && auth.variable !== undefined) spent.add(auth.variable);
     const password = async (): Promise<Secret> =>
       context.prompts.secret('Password', { instead: 'password-file in quorate.yaml' });
     // Whoever logs in after an interruption clears away what was begun.
-    const heard = signal.aborted ? new AbortController().signal : signal;
+    const heard = cancel ?? (signal.aborted ? new AbortController().signal : signal);
     return login(peer, auth, { env, home: env['HOME'] ?? homedir(), signal: heard, password, unchecked, unwrapped });
   };
   const keep = (cluster: ConnectedCluster): ConnectedCluster => {
@@ -186,8 +192,8 @@ export async function createContext(
       ]);
       return keep(await connectCluster({ cluster }, await loadConfig(configFile), {}, cwd)).peers;
     },
-    login: async (peer, auth = { method: 'token' }, { unchecked = false, lasting = false } = {}) => {
-      const made = await logIn(peer, auth, unchecked);
+    login: async (peer, auth = { method: 'token' }, { unchecked = false, lasting = false, signal: cancel } = {}) => {
+      const made = await logIn(peer, auth, unchecked, cancel);
       // A batch token, which has no accessor, cannot be revoked: it is short-lived instead.
       if (made.own && !lasting && made.accessor !== undefined) {
         // Never a token to the peers of another cluster.
@@ -196,8 +202,8 @@ export async function createContext(
       }
       return made;
     },
-    atLeader: async (peers, logInAt) =>
-      (await import('../vault/login/at-leader.ts')).logInAtLeader(peers, logInAt, signal),
+    atLeader: async (peers, logInAt, cancel = signal) =>
+      (await import('../vault/login/at-leader.ts')).logInAtLeader(peers, logInAt, cancel),
     enter: async (cluster, logIn, namespace = '') => {
       const { enterNamespace } = await import('../vault/namespace.ts');
       const entered = enterNamespace(cluster.peers, namespace, { home: cluster.config?.namespace ?? '', logIn });

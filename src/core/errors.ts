@@ -218,6 +218,11 @@ export function assertFault(error: unknown): asserts error is QuorateError {
   if (!isQuorateError(error) || error.code === 'cancelled' || error.code === 'bug') throw error;
 }
 
+/** Narrows a caught error for code that reports it and continues, even after a cancellation. @throws `error` if it is a bug. */
+export function rethrowBug(error: unknown): asserts error is QuorateError {
+  if (!isQuorateError(error) || error.code === 'bug') throw error;
+}
+
 /** Whether `error` is a QuorateError, of the given code when one is named. */
 export function isQuorateError(error: unknown, code?: ErrorCode): error is QuorateError {
   return error instanceof QuorateError && (code === undefined || error.code === code);

@@ -1,9 +1,10 @@
 import type { QuorateError } from '../core/errors.ts';
 import { refusal as serverRefusal } from '../vault/refusal.ts';
-import type { ClusterSession, Reply } from '../vault/peer.ts';
+import type { Reply } from '../vault/peer.ts';
+import type { TokenSession } from '../vault/tokens.ts';
 
 /** A login on a cluster, as far as databases need one. */
-export type Caller = Pick<ClusterSession, 'request' | 'atOthers' | 'withToken' | 'close'>;
+export type Caller = TokenSession;
 
 const NO_POLICY = 'No policy of this login allows it. quorate db setup creates logins that may.';
 

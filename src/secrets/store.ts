@@ -31,6 +31,25 @@ export const hasFields = (data: unknown, fields: Fields): boolean =>
   isRecord(data) &&
   Object.entries(fields).every(([name, value]) => Object.hasOwn(data, name) && isDeepStrictEqual(data[name], value));
 
+/**
+ * Checks that a hook's output changes at least one existing field. Other output, such as an API's error, would reset the
+ * secret's age and leave the old value in use. @throws QuorateError `program-failed`.
+ */
+export function assertReplacesSecret(path: string, data: unknown, fields: Fields): void {
+  const existing = isRecord(data) ? data : {};
+  const matching = Object.keys(fields).filter((name) => Object.hasOwn(existing, name));
+  if (matching.some((name) => !isDeepStrictEqual(existing[name], fields[name]))) return;
+  if (matching.length > 0) {
+    throw new QuorateError('program-failed', `the program printed values that ${path} has already`, {
+      hint: 'Nothing was written. Check that it creates a new value.',
+    });
+  }
+  // The printed names are not shown: a hook may print a secret as one.
+  throw new QuorateError('program-failed', `the program printed none of the fields of ${path}`, {
+    hint: `Nothing was written. If it created a new value, revoke that. It has to print one of these names exactly: ${Object.keys(existing).slice(0, 10).join(', ')}.`,
+  });
+}
+
 /** What may be over in a moment. */
 const PASSING: ReadonlySet<ErrorCode> = new Set([
   ...(['server-unreachable', 'server-timeout', 'server-error', 'rate-limited'] as const),

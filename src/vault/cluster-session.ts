@@ -5,6 +5,7 @@ import { findLeader } from './leader.ts';
 import type { CallOptions, ClusterSession, Method, Peer, Progress, Reply, Session } from './peer.ts';
 import { callsOf } from './session.ts';
 import { knowsNoLeader } from './refusal.ts';
+import { retryTransient } from './transient.ts';
 
 /** An election takes a second or two, and some more where a machine was lost. */
 const ELECTION = 15_000;
@@ -39,8 +40,12 @@ function openAt(place: Place, login: Session): ClusterSession {
   };
   const within = (enter: (session: Session) => Session): ClusterSession => {
     const here = (): Session => enter(at(place.peer));
-    const request = (method: Method, path: string, body?: unknown, options?: CallOptions): Promise<Reply> =>
-      follow(place, method, options ?? {}, (sent) => here().request(method, path, body, sent));
+    const request = (method: Method, path: string, body?: unknown, options: CallOptions = {}): Promise<Reply> => {
+      const keyed = { ...options, idempotencyKey: options.idempotencyKey ?? randomUUID() };
+      const send = (): Promise<Reply> =>
+        follow(place, method, keyed, (sent) => here().request(method, path, body, sent));
+      return (options.repeatable ?? isRead(method)) ? retryTransient(send, options) : send();
+    };
     return {
       get peer() {
         return place.peer;
@@ -68,6 +73,8 @@ function openAt(place: Place, login: Session): ClusterSession {
   return within((session) => session);
 }
 
+const isRead = (method: Method): boolean => method === 'GET' || method === 'LIST';
+
 /** Sends a request to the peer that leads, also when that is another one by now. */
 async function follow(
   place: Place,
@@ -77,8 +84,7 @@ async function follow(
 ): Promise<Reply> {
   const { peers } = place;
   const { signal } = options;
-  const isRead = method === 'GET' || method === 'LIST';
-  const repeatable = options.repeatable ?? isRead;
+  const repeatable = options.repeatable ?? isRead(method);
   const look = async (): Promise<{ readonly moved: boolean; readonly elects: boolean }> => {
     const { leader, hopeful } = await findLeader([place.peer, ...peers.filter((one) => one !== place.peer)], signal);
     place.looked = Date.now();
@@ -86,16 +92,10 @@ async function follow(
     if (moved) place.peer = leader;
     return { moved, elects: leader === undefined && hopeful };
   };
-  if (peers.length > 1 && !(isRead && repeatable) && Date.now() - place.looked > FRESH) await look();
-  const idempotencyKey = options.idempotencyKey ?? randomUUID();
+  if (peers.length > 1 && !(isRead(method) && repeatable) && Date.now() - place.looked > FRESH) await look();
   let waited = 0;
   for (let moves = 0; ;) {
-    const outcome = await attempt(
-      { ...options, idempotencyKey, progress: place.progress },
-      repeatable,
-      peers.length > 1,
-      send,
-    );
+    const outcome = await attempt({ ...options, progress: place.progress }, repeatable, peers.length > 1, send);
     if ('reply' in outcome && !isAway(outcome.reply)) return outcome.reply;
     const isLeaderless = 'reply' in outcome && knowsNoLeader(outcome.reply);
     const { moved, elects } = isLeaderless || peers.length > 1 ? await look() : { moved: false, elects: false };

@@ -2,7 +2,7 @@ import { defined } from '../core/defined.ts';
 import { unsealError } from './connect.ts';
 import { isQuorateError, QuorateError } from '../core/errors.ts';
 import { Fields } from './fields.ts';
-import { lastingSession } from './login/lasting.ts';
+import { reauthenticatingSession } from './login/reauthenticating.ts';
 import type { Login } from './login/outcome.ts';
 import type { CallOptions, InitReply, InitRequest, Method, Peer, Reply, SealStatus, Session } from './peer.ts';
 import { dataOf, payloadOf } from './responses.ts';
@@ -82,7 +82,7 @@ function namespacePeer(server: Peer, namespace: string, logIn: () => Promise<Ses
   /** Logged in when it is first needed, and again when the server no longer knows the token. */
   let atHome: Promise<Session> | undefined;
   const open = async (): Promise<Session> => {
-    atHome ??= logIn().then((session) => lastingSession(session, logIn));
+    atHome ??= logIn().then((session) => reauthenticatingSession(session, logIn));
     try {
       return await atHome;
     } catch (error) {

@@ -4,7 +4,7 @@ import { mkdir, readFile, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { Receipt } from '../../src/database/exec/receipt.ts';
+import type { Receipt } from '../../src/database/receipt.ts';
 import { renderYaml } from '../../src/core/documents/document.ts';
 import { makeCertificates } from '../../src/rehearsal/certificates.ts';
 import { setupOf, sharedBroker } from '../support/broker.ts';

@@ -21,7 +21,7 @@ async function end(
   signal = new AbortController().signal,
 ): ReturnType<typeof endKey> {
   const caller = await openCaller(shared(), { ...shared().ci, BAO_ADDR: address });
-  return endKey(caller, { mount: 'database', role: 'write', key, timeout: 30_000, signal, patience });
+  return endKey(caller, { mount: 'database', role: 'write', key, timeoutMs: 30_000, signal, claimWaitMs: patience });
 }
 
 describe('the end of a key', () => {

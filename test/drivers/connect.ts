@@ -3,8 +3,8 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { makeJobFolder } from '../../src/database/exec/job-files.ts';
-import { jobEnvironment } from '../../src/database/exec/environment.ts';
+import { type FileKind, makeJobFolder } from '../../src/database/output/job-files.ts';
+import { jobEnvironment } from '../support/job-environment.ts';
 import { type Fields, variablesOf } from '../../src/database/output/fields.ts';
 import { defaultMapping, namedMapping } from '../../src/database/commands/options.ts';
 import type { DatabaseTarget } from '../../src/database/drivers/database.ts';
@@ -78,7 +78,10 @@ async function variablesFor(
   folder: Awaited<ReturnType<typeof makeJobFolder>>,
 ): Promise<ReadonlyMap<string, string>> {
   const [name, value = ''] = option.split(' ');
-  if (name === '--file') return folder.write(value as Parameters<typeof folder.write>[0], fields);
+  if (name === '--file') {
+    await folder.write(value as FileKind, fields);
+    return folder.variables(value as FileKind, fields);
+  }
   const mapping = name === '--preset' ? await namedMapping({ preset: [value] }) : undefined;
   return variablesOf(fields, mapping ?? (await defaultMapping(fields.target)));
 }

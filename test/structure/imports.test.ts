@@ -7,16 +7,17 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   config: ['core'],
   vault: ['core', 'config'],
   hsm: ['core', 'config', 'vault'],
-  exec: ['core', 'config', 'vault'],
-  database: ['core', 'config', 'vault', 'exec'],
+  credentials: ['core', 'vault'],
+  exec: ['core'],
+  database: ['core', 'config', 'vault', 'credentials'],
   wallet: ['core', 'config', 'vault', 'hsm'],
   ceremony: ['core', 'config', 'vault', 'hsm', 'wallet'],
-  access: ['core', 'config', 'vault', 'exec'],
+  access: ['core', 'config', 'vault', 'credentials'],
   secrets: ['core', 'config', 'vault'],
   edge: ['core', 'config', 'vault', 'ceremony'],
   rehearsal: ['core', 'config', 'vault', 'hsm', 'ceremony'],
   watch: ['core', 'config', 'vault', 'ceremony'],
-  cli: ['core', 'config', 'vault', 'hsm', 'database'],
+  cli: ['core', 'config', 'vault', 'hsm', 'credentials', 'database'],
 };
 /** Loads the commands; nobody imports it. */
 const TABLE = 'src/cli/command-table.ts';

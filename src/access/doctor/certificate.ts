@@ -4,8 +4,8 @@ import { certificatesIn } from '../../core/certificates.ts';
 import { showDuration } from '../../core/duration.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { fault, type Finding, ok, warning } from '../../core/finding.ts';
-import type { Ended } from '../../exec/grant.ts';
-import { certificateProvider } from '../../exec/providers/certificate.ts';
+import type { Revocation } from '../../credentials/credential.ts';
+import { issueCertificate, revokeCertificate } from '../../credentials/providers/pki-certificate.ts';
 import { certificateResources } from '../engines/resources.ts';
 import type { CertificateEngine } from '../engines/schema.ts';
 import { readSigned } from '../engines/tls-authority.ts';
@@ -32,36 +32,27 @@ export async function examineCertificate(
   const settings = new Map([
     ['common-name', [domain]],
     ['ttl', [`${Math.min(SHORT, role.ttl)}s`]],
-    ['as', ['variables']],
   ]);
-  const provide = certificateProvider({
-    asker: session,
-    wanted: { mount, role: role.name, settings },
-    folder: () => Promise.reject(new QuorateError('bug', 'a certificate in variables needs no folder')),
-    notify: undefined,
-    revokeTimeout: REVOKE_TIMEOUT,
-    warn: () => undefined,
-    memory: undefined,
-  });
+  const spec = { mount, role: role.name, settings };
   const examine = async (): Promise<readonly Finding[]> => {
-    // Not to be interrupted: whoever has the reply can revoke it.
-    const grant = await provide({ signal: new AbortController().signal });
+    // Without a signal: the certificate can be revoked only once its reply has arrived.
+    const issued = await issueCertificate(session, spec, {});
     const found: Finding[] = [];
     try {
       const look = async (): Promise<readonly Finding[]> => {
-        const [leaf, authority] = [firstOf(grant.variables.get('TLS_CERT')), firstOf(grant.variables.get('TLS_CA'))];
+        const [leaf, authority] = [firstOf(issued.certificate), firstOf(issued.chain)];
         return [...judgeLeaf(leaf, authority, domain), ...(await judgeAuthority(request, engine, role, authority))];
       };
       found.push(...(await attempt('certificate', look)));
     } finally {
-      found.push(judgeEnd(await grant.end(undefined)));
+      found.push(judgeEnd(await revokeCertificate(session, spec, issued, REVOKE_TIMEOUT)));
     }
     return found;
   };
   return [...findings, ...(await attempt('issue', examine))];
 }
 
-const firstOf = (text = ''): X509Certificate => {
+const firstOf = (text: string): X509Certificate => {
   const [pem] = certificatesIn(Buffer.from(text));
   if (pem === undefined) throw new QuorateError('server-response', 'the server sent no certificate, or no authority');
   return new X509Certificate(pem);
@@ -106,10 +97,10 @@ async function judgeAuthority(
   return [left < SOON ? warning('authority', until, 'Renew the authority.') : ok('authority', String(name))];
 }
 
-function judgeEnd({ proved, facts, left }: Ended): Finding {
+function judgeEnd({ state, facts, left }: Revocation): Finding {
   const [{ revoked } = { revoked: undefined }] = facts['certificates'] as readonly { readonly revoked?: unknown }[];
-  if (proved && revoked === true) return ok('end', 'the certificate is revoked, and the server shows it as revoked');
-  if (proved && revoked === 'not-allowed') {
+  if (revoked === true) return ok('end', 'the certificate is revoked, and the server shows it as revoked');
+  if (state === 'expires') {
     const text = `this login may not revoke certificates: it ends by itself within ${showDuration(SHORT)}`;
     return warning('end', text, 'The login needs update on revoke-with-key of the engine.');
   }

@@ -1,9 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { isQuorateError } from '../../core/errors.ts';
 import { fault, type Finding, ok, warning } from '../../core/finding.ts';
-import { Secret } from '../../core/secret.ts';
-import type { Grant } from '../../exec/grant.ts';
-import { keyRole, transitProvider } from '../../exec/providers/transit.ts';
+import { createKeyToken, keyRole, type KeyToken, revokeKeyToken } from '../../credentials/providers/transit-token.ts';
 import type { Session } from '../../vault/peer.ts';
 import { refusal } from '../../vault/refusal.ts';
 import { type Members, payloadOf } from '../../vault/responses.ts';
@@ -28,36 +26,31 @@ export async function examineEncryptionKey(request: ExamineRequest, key: Encrypt
   // Otherwise a server may make the key that is asked for.
   if (signal.aborted || setup.some(({ text }) => text.endsWith('is not on the server'))) return setup;
   const found: Finding[] = [...setup];
-  const grant = await logIn(request, key, found);
-  if (grant === undefined) return [...found, ...(await attempt('use', () => tryKey(session, key)))];
-  const token = Secret.fromText(grant.variables.get('BAO_TOKEN') ?? '');
-  const own = session.withToken(token);
-  found.push(...(await attempt('use', () => tryKey(own, key))));
-  own.close();
-  token.wipe();
-  const { proved, left } = await grant.end(undefined);
+  const token = await logIn(request, key, found);
+  found.push(...(await attempt('use', () => tryKey(token?.session ?? session, key))));
+  if (token === undefined) return found;
+  const { state, left } = await revokeKeyToken(key.name, token, REVOKE_TIMEOUT_MS);
   return [
     ...found,
-    proved ? ok('end', 'the login is revoked, and the server knows it no more') : fault('end', left.join(' ')),
+    state === 'proved'
+      ? ok('end', 'the login is revoked, and the server knows it no more')
+      : fault('end', left.join(' ')),
   ];
 }
+
+const REVOKE_TIMEOUT_MS = 10_000;
 
 /** As `quorate exec --transit` does it. Undefined where this machine or login may not. */
 async function logIn(
   { session }: ExamineRequest,
   { mount, name }: EncryptionKey,
   found: Finding[],
-): Promise<Grant | undefined> {
-  let grant: Grant | undefined;
-  const provide = transitProvider({
-    ...{ asker: session, wanted: { mount, role: name, settings: new Map() }, server: new Map(), memory: undefined },
-    ...{ tokenTtl: SHORT * 1000, revokeTimeout: 10_000 },
-    warn: () => undefined,
-  });
+): Promise<KeyToken | undefined> {
+  let token: KeyToken | undefined;
   const make = async (): Promise<readonly Finding[]> => {
     try {
-      // Not to be interrupted: whoever has the reply can revoke it.
-      grant = await provide({ signal: new AbortController().signal });
+      // Without a signal: the token can be revoked only once its reply has arrived.
+      token = await createKeyToken(session, mount, name, SHORT * 1000, {});
       return [ok('login', 'the server makes a login that can use this key alone')];
     } catch (error) {
       if (!isQuorateError(error, 'denied')) throw error;
@@ -65,7 +58,7 @@ async function logIn(
     }
   };
   found.push(...(await attempt('login', make)));
-  return grant;
+  return token;
 }
 
 async function tryKey(session: Session, key: EncryptionKey): Promise<readonly Finding[]> {

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { fault, type Finding, ok } from '../../core/finding.ts';
-import { readSigned, signPair } from '../../exec/ssh-certificate.ts';
+import { inspectSshCertificate, signNewKey } from '../../credentials/providers/ssh-certificate.ts';
 import { sshResources } from '../engines/resources.ts';
 import type { SshEngine } from '../engines/schema.ts';
 import { publicKeyOf } from '../engines/ssh-authority.ts';
@@ -23,10 +23,10 @@ export async function examineSsh(
     ['ttl', [`${Math.min(SHORT, role.ttl)}s`]],
   ]);
   const examine = async (): Promise<readonly Finding[]> => {
-    const { key, certificate } = await signPair(session, { mount, role: role.name, settings }, signal);
+    const { key, certificate } = await signNewKey(session, { mount, role: role.name, settings }, { signal });
     // Nothing can revoke an SSH certificate: it is of no use without its key.
     key.wipe();
-    const { principals, authority, from, until } = await readSigned(run, certificate);
+    const { principals, authority, validFrom: from, expiresAt: until } = await inspectSshCertificate(run, certificate);
     const faults: Finding[] = [];
     if (principals.toSorted().join() !== role.principals.toSorted().join()) {
       const text = `it is for ${principals.join(', ') || 'every user'}, and the file says ${role.principals.join(', ')}`;

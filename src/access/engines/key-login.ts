@@ -1,4 +1,4 @@
-import { keyRole } from '../../exec/providers/transit.ts';
+import { keyRole } from '../../credentials/providers/transit-token.ts';
 import type { PolicyRule } from '../../vault/setup/resource.ts';
 import type { AccessSetup } from '../schema.ts';
 import type { EncryptionKey } from './schema.ts';

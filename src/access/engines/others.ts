@@ -1,5 +1,5 @@
 import { isQuorateError } from '../../core/errors.ts';
-import { keyRole } from '../../exec/providers/transit.ts';
+import { keyRole } from '../../credentials/providers/transit-token.ts';
 import type { Session } from '../../vault/peer.ts';
 import type { Members } from '../../vault/responses.ts';
 import type { Leftover } from '../../vault/setup/leftovers.ts';

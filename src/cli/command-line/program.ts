@@ -8,7 +8,8 @@ interface Reader {
   readonly help: NodeJS.WriteStream;
   /** Called for each name that leads to a verb, before the words after it are read. */
   readonly found: (name: string, entry: Entry, verb: Program) => void;
-  readonly run: (command: Command, given: Given) => Promise<void>;
+  /** @param repeated the options that take one value, and were given different ones. */
+  readonly run: (command: Command, given: Given, repeated: readonly string[]) => Promise<void>;
 }
 
 /** commander's program for the table of commands. A verb is loaded when its name was read. */
@@ -63,13 +64,19 @@ function describe(verb: Program, command: Command, reader: Reader): void {
     const inner = variadic === true ? `${name}...` : name;
     verb.argument(optional === true ? `[${inner}]` : `<${inner}>`, description);
   }
+  const repeated = new Set<string>();
   for (const [name, spec] of Object.entries(command.options)) {
     verb.addOption(optionOf(name, spec));
+    let earlier: unknown;
+    verb.on(`option:${name}`, (value: unknown) => {
+      if (spec.repeat !== true && earlier !== undefined && earlier !== value) repeated.add(name);
+      earlier = value;
+    });
     if (spec.formerly !== undefined) verb.addOption(optionOf(spec.formerly, { ...spec, short: '' }).hideHelp());
   }
   const examples = command.examples.map((one) => `  $ ${one.command}\n      ${one.text}`);
   if (examples.length > 0) verb.addHelpText('after', `\nExamples:\n${examples.join('\n')}`);
-  verb.action(() => reader.run(command, { args: verb.args, values: valuesOf(verb, command) }));
+  verb.action(() => reader.run(command, { args: verb.args, values: valuesOf(verb, command) }, [...repeated]));
 }
 
 /** All but those that a command has itself, in its own way. */

@@ -144,6 +144,8 @@ interface SecretReading {
    * key): its last byte may be a newline's or a carriage return's.
    */
   readonly form?: 'text' | 'word' | 'bytes';
+  /** Accepts a file that its group can read, but not write. */
+  readonly allowsGroupRead?: boolean;
 }
 
 const SECRET_LIMIT = 64 << 10;
@@ -162,10 +164,11 @@ export async function ifThere<T>(reading: Promise<T>): Promise<T | undefined> {
  */
 export async function readSecretFile(
   path: string,
-  { limit = SECRET_LIMIT, form = 'text' }: SecretReading = {},
+  { limit = SECRET_LIMIT, form = 'text', allowsGroupRead = false }: SecretReading = {},
 ): Promise<Secret> {
   const bytes = await readWhole(path, limit, ({ mode }) => {
-    if ((mode & (isCredential(path) ? WORLD : OTHERS)) === 0) return;
+    const forbidden = isCredential(path) ? WORLD : allowsGroupRead ? OTHERS & ~constants.S_IRGRP : OTHERS;
+    if ((mode & forbidden) === 0) return;
     throw new QuorateError('file-mode', `${path} can be read by others (mode ${(mode & 0o777).toString(8)})`, {
       hint: `chmod 600 ${path}, and consider the secret in it known to whoever could read it.`,
     });

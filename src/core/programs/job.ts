@@ -1,9 +1,11 @@
 import { spawn } from 'node:child_process';
+import { constants } from 'node:os';
 import type { Readable, Writable } from 'node:stream';
 import { defined } from '../defined.ts';
 import { QuorateError } from '../errors.ts';
 import type { Secret } from '../secret.ts';
 import { Capture } from './capture.ts';
+import { hasControllingTerminal, ProcessGroup } from './process-group.ts';
 
 export interface JobRequest {
   /** The program, looked up on its own PATH, and its arguments. Never a line for a shell. */
@@ -15,6 +17,10 @@ export interface JobRequest {
   readonly input?: { readonly descriptor: number; readonly text: Secret };
   /** Keeps so many bytes of its standard output, in place of passing it on; 0 drops it. */
   readonly capture?: number;
+  /** Open descriptors above 2 that it inherits under the same numbers. */
+  readonly descriptors?: readonly number[];
+  /** Whether to start it in its own session, if there is no terminal: see `ProcessGroup`. */
+  readonly isGroup?: boolean;
 }
 
 /** How a job ended: with a status, or by a signal. */
@@ -27,6 +33,7 @@ export interface JobEnd {
 export interface Job {
   /** Passes a signal on; a job that has ended gets none. */
   kill(signal: NodeJS.Signals): void;
+  readonly group: ProcessGroup;
   /** Resolves when the program itself has ended, whatever it left running. */
   readonly ended: Promise<JobEnd>;
   /**
@@ -39,20 +46,27 @@ export interface Job {
 /**
  * @throws QuorateError `program-missing`, with the exit status that env(1) has for it: 127 not found, 126 cannot be run.
  */
-export async function startJob({ command, env, cwd, input, capture }: JobRequest): Promise<Job> {
+export async function startJob(request: JobRequest): Promise<Job> {
+  const { command, env, cwd, input, capture, descriptors = [] } = request;
   const [program = '', ...args] = command;
-  const stdio: ('inherit' | 'ignore' | 'pipe')[] = ['inherit', 'inherit', 'inherit'];
+  const stdio: ('inherit' | 'ignore' | 'pipe' | number)[] = ['inherit', 'inherit', 'inherit'];
   if (capture !== undefined) stdio[1] = capture === 0 ? 'ignore' : 'pipe';
-  if (input !== undefined) {
-    while (stdio.length < input.descriptor) stdio.push('ignore');
-    stdio[input.descriptor] = 'pipe';
-  }
+  const assign = (descriptor: number, source: 'pipe' | number): void => {
+    while (stdio.length < descriptor) stdio.push('ignore');
+    stdio[descriptor] = source;
+  };
+  for (const descriptor of descriptors) assign(descriptor, descriptor);
+  if (input !== undefined) assign(input.descriptor, 'pipe');
+  const detached = request.isGroup === true && !hasControllingTerminal();
   const child = (() => {
     try {
-      return spawn(program, args, { env, cwd, stdio, shell: false });
-    } catch {
+      return spawn(program, args, { env, cwd, stdio, detached, shell: false });
+    } catch (error) {
       // Node's error would quote the argument or variable that cannot be passed on.
-      throw missing(program, 'cannot be run: an argument or variable has a NUL in it', 126);
+      const { code = '' } = error as NodeJS.ErrnoException;
+      if (code === 'E2BIG') throw tooLarge(program, env);
+      const cause = code.startsWith('ERR_') ? 'an argument or variable contains a NUL byte' : code;
+      throw missing(program, `cannot be run: ${cause}`, 126);
     }
   })();
   const output = child.stdout === null ? undefined : outputOf(child.stdout, capture ?? 0);
@@ -72,6 +86,7 @@ export async function startJob({ command, env, cwd, input, capture }: JobRequest
   if (input !== undefined) give(child.stdio[input.descriptor] as Writable | null, input.text);
   return {
     ended,
+    group: new ProcessGroup(Number(child.pid), detached, () => child.exitCode === null && child.signalCode === null),
     ...defined({ output }),
     kill(signal) {
       if (!child.kill(signal)) child.stdout?.destroy();
@@ -98,6 +113,19 @@ function give(pipe: Writable | null, text: Secret): void {
   const copy = text.expose((bytes) => Uint8Array.from(bytes));
   pipe.end(copy, () => copy.fill(0));
 }
+
+function tooLarge(program: string, env: JobRequest['env']): QuorateError {
+  const bytes = Object.entries(env).reduce((sum, [name, value]) => sum + Buffer.byteLength(name + value) + 2, 0);
+  const message = `${program} cannot be run: its arguments and ${bytes} bytes of variables exceed the system's limit`;
+  return new QuorateError('program-missing', message, {
+    hint: 'getconf ARG_MAX shows the limit. Pass large values in files.',
+    exit: 126,
+  });
+}
+
+/** Returns the status that a shell reports for a job. */
+export const exitStatus = ({ status, signal }: JobEnd): number =>
+  status ?? 128 + constants.signals[signal ?? 'SIGKILL'];
 
 function missing(program: string, what: string, exit: number): QuorateError {
   return new QuorateError('program-missing', `${program} ${what}`, {

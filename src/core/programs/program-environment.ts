@@ -3,6 +3,10 @@ const TOKENS = /^(?:BAO|VAULT)_(?:TOKEN|WRAPPED_.*|SECRET_ID|.*_PASSWORD)$/;
 const KEPT = 'QUORATE_KEPT_';
 /** Not a variable of the caller's, but the umask, in octal. */
 const UMASK = `${KEPT}UMASK`;
+/** The caller's open descriptors above 2, separated by spaces. */
+const DESCRIPTORS = `${KEPT}DESCRIPTORS`;
+/** Variables whose names a shell drops, such as `spring.profiles.active`: NUL-separated, in base64. */
+const DROPPED = `${KEPT}DROPPED`;
 
 /**
  * The environment of a program that quorate runs for the user: quorate's own, with the variables back that the launcher
@@ -14,15 +18,34 @@ export function programEnvironment(
   spent: ReadonlySet<string> | undefined,
 ): Record<string, string> {
   const result: Record<string, string> = {};
+  for (const entry of Buffer.from(env[DROPPED] ?? '', 'base64')
+    .toString()
+    .split('\0')) {
+    const at = entry.indexOf('=');
+    if (at > 0) result[entry.slice(0, at)] = entry.slice(at + 1);
+  }
   for (const [name, value] of Object.entries(env)) {
     if (value === undefined || name.startsWith(KEPT)) continue;
     if (spent !== undefined && (spent.has(name) || TOKENS.test(name))) continue;
     result[name] = value;
   }
   for (const [name, value] of Object.entries(env)) {
-    if (value !== undefined && name.startsWith(KEPT) && name !== UMASK) result[name.slice(KEPT.length)] = value;
+    const isVariable = name.startsWith(KEPT) && ![UMASK, DESCRIPTORS, DROPPED].includes(name);
+    if (value !== undefined && isVariable) result[name.slice(KEPT.length)] = value;
   }
   return result;
+}
+
+/**
+ * Returns the descriptors above 2 that the launcher found open. Node closes them for its children unless they are named.
+ * @param login the `--login` option, whose files such as `/dev/fd/3` are quorate's own.
+ */
+export function inheritedDescriptors(env: Readonly<Record<string, string | undefined>>, login = ''): readonly number[] {
+  const own = [...login.matchAll(/\/fd\/(\d+)/g)].map(([, number]) => number);
+  return (env[DESCRIPTORS] ?? '')
+    .split(' ')
+    .filter((word) => /^\d+$/.test(word) && !own.includes(word))
+    .map(Number);
 }
 
 /**

@@ -55,14 +55,14 @@ export const command = defineCommand({
     const sink = await openSink(context, values, format);
     let failed = true;
     try {
-      const { session: caller, own } = await logIn(context, values, { unchecked: true, lasting: true });
+      const { session: caller, own, accessor } = await logIn(context, values, { unchecked: true, lasting: true });
       try {
         const { signal } = context;
         const target = await placeFor(context, values, format, { caller, mount, role, mapping, signal });
         const key = values['idempotency-key'];
         const credential = await (key === undefined
           ? issueOnly(context, caller, mount, role)
-          : (await import('../idempotency.ts')).issueOnce(caller, {
+          : (await import('../idempotency.ts')).issueForKey(caller, {
               mount,
               role,
               key,
@@ -86,7 +86,7 @@ export const command = defineCommand({
       } catch (error) {
         // Nothing hangs on a login that was made for this alone.
         if (own && values['idempotency-key'] === undefined) {
-          await (await import('../child-token.ts')).endToken(caller);
+          await (await import('../../vault/tokens.ts')).tryRevokeSelf(caller, accessor);
         }
         throw error;
       }
@@ -184,11 +184,11 @@ async function rendered(
 }
 
 async function mask(context: Context, credential: Credential, target: DatabaseTarget | undefined): Promise<void> {
-  const [{ maskInLog }, { fieldsOf, secretsOf }] = await Promise.all([
-    import('./mask.ts'),
+  const [{ createMasker }, { fieldsOf, secretsOf }] = await Promise.all([
+    import('../../cli/mask-secrets.ts'),
     import('../output/fields.ts'),
   ]);
-  await maskInLog(context, secretsOf(fieldsOf(credential, target)));
+  await createMasker(context)(secretsOf(fieldsOf(credential, target)));
 }
 
 async function issueOnly(
@@ -200,7 +200,7 @@ async function issueOnly(
   try {
     return await issue(caller, mount, role, { signal });
   } catch (error) {
-    const { issueRenamed } = await import('../child-token.ts');
+    const { issueRenamed } = await import('../issue-renamed.ts');
     return issueRenamed(caller, mount, role, { signal }, error);
   }
 }
@@ -213,7 +213,7 @@ async function takeBack(
   key: string | undefined,
 ): Promise<void> {
   if (key !== undefined) return;
-  await revoke([caller], lease.id, { timeout: 15_000 }).catch((error: unknown) => {
+  await revoke([caller], lease.id, { timeoutMs: 15_000 }).catch((error: unknown) => {
     context.output.warn(error instanceof QuorateError ? error.message : 'the credential could not be revoked');
   });
 }

@@ -3,14 +3,14 @@ import { defined } from '../../core/defined.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { Caller } from '../caller.ts';
 import type { DatabaseTarget } from '../drivers/database.ts';
-import type { JobFolder } from '../exec/job-files.ts';
+import type { JobFolder } from '../output/job-files.ts';
 import { checkFit, type Mapping, needsTarget, type Source } from '../output/fields.ts';
 import { findTarget, type FoundTarget, oneHost, parseTarget } from '../target.ts';
 import { clientFiles, withAuthority } from './database-target.ts';
 import { defaultMapping } from './options.ts';
 
 /** The options that say where a database is, and what a program is to know of it. */
-interface PlaceValues {
+export interface PlaceValues {
   readonly 'preset'?: readonly string[];
   readonly 'env'?: readonly string[];
   readonly 'target'?: string;
@@ -84,7 +84,7 @@ export async function findPlace(
 }
 
 /** What a program that is about to run needs to find its database. */
-export interface ProgramPlace {
+interface ProgramPlace {
   /** Undefined where nobody needs to know. Fails as `findPlace`. */
   readonly target: Promise<DatabaseTarget | undefined>;
   /** For files that the program reads; made when it is first asked for. */
@@ -102,7 +102,7 @@ export function prepareProgram(
   const { mapping } = search;
   let made: Promise<JobFolder> | undefined;
   const folder = (): Promise<JobFolder> =>
-    (made ??= import('../exec/job-files.ts').then(({ makeJobFolder }) => makeJobFolder(context.env)));
+    (made ??= import('../output/job-files.ts').then(({ makeJobFolder }) => makeJobFolder(context.env)));
   const look = async (): Promise<DatabaseTarget | undefined> => {
     const isOnlyLogin = mapping !== undefined && !needsTarget(mapping) && file === undefined;
     const isData = fd !== undefined && mapping === undefined;

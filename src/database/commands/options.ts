@@ -37,6 +37,20 @@ export const variableOptions = {
   ...authorityOption,
 } as const;
 
+/** The options of a database credential that a program gets. */
+export const jobOptions = {
+  'file': {
+    value: 'KIND',
+    choices: ['pgpass', 'pg-service', 'my.cnf', 'json'],
+    description: 'pass the credential in a 0600 file instead of variables; it is deleted when the program ends',
+  },
+  'prove': { description: 'afterwards, check in the database that the login is refused and no session is left' },
+  'prove-at': {
+    value: 'URL',
+    description: 'with --prove: check at this address, if --target is a connection pooler or a tunnel',
+  },
+} as const;
+
 /** The seconds that an option was given. @throws QuorateError `usage`. */
 export function secondsOf(option: string, text: string, least = 0): number {
   return durationOption(option, text, '30s or 2m', least);

@@ -1,5 +1,6 @@
 import { showDuration } from '../../core/duration.ts';
-import { lookUp, renew, unknownLease } from '../lease.ts';
+import { lookUpLease, renewLease, unknownLease } from '../../credentials/lease.ts';
+import { explainRenewal } from '../lease.ts';
 import { fittedTable } from '../../core/layout.ts';
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { defineCommand } from '../../cli/command.ts';
@@ -25,8 +26,8 @@ export const command = defineCommand({
     const rows: { lease: string; seconds: number; expires: string; atMaximum: boolean }[] = [];
     for (const id of ids) {
       // 0 is the server's word for the time that the role gives.
-      const { lease } = await renew(caller, id, by, { signal });
-      const state = await lookUp(caller, id, { signal });
+      const { lease } = await renewLease(caller, id, by, { signal }, explainRenewal);
+      const state = await lookUpLease(caller, id, { signal });
       if (state === undefined) throw unknownLease(id);
       const short = by > 0 && lease.ttl < by - 1;
       if (short) context.output.warn(`${id} has reached its maximum TTL: it expires in ${showDuration(lease.ttl)}`);

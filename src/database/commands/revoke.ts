@@ -1,6 +1,8 @@
 import type { Caller } from '../caller.ts';
 import type { EndedKey } from '../idempotency.ts';
-import { lookUp, revoke } from '../lease.ts';
+import { revoke } from '../lease.ts';
+import { lookUpLease } from '../../credentials/lease.ts';
+import type { RevokeLimits } from '../../credentials/revoke.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { tableLines } from '../../core/layout.ts';
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
@@ -52,16 +54,16 @@ export const command = defineCommand({
     }
     ids.forEach(checkLease);
     const { session: caller } = await logIn(context, values, { unchecked: true });
-    const trouble = {
-      timeout: seconds * 1000,
-      onTrouble: (error: QuorateError) => {
+    const limits = {
+      timeoutMs: seconds * 1000,
+      onError: (error: QuorateError) => {
         context.output.warn(`not revoked yet: ${error.message}`);
       },
     };
     const rows =
       named === undefined
-        ? await revokeAll(caller, ids, trouble)
-        : [await (await import('../idempotency.ts')).endKey(caller, { ...named, ...trouble, signal: context.signal })];
+        ? await revokeAll(caller, ids, limits)
+        : [await (await import('../idempotency.ts')).endKey(caller, { ...named, ...limits, signal: context.signal })];
     context.output.result({ revoked: rows }, () => tableLines(rows.map(shown)));
     return undefined;
   },
@@ -82,16 +84,14 @@ function keyOf(values: OptionValues<typeof options>): Named | undefined {
   return { key, role: checkRole(role), mount: checkMount(mount) };
 }
 
-type Trouble = { readonly timeout: number; readonly onTrouble: (error: QuorateError) => void };
-
 /** All are tried, whatever becomes of one; the first failure is told at the end. */
-async function revokeAll(caller: Caller, ids: readonly string[], trouble: Trouble): Promise<readonly Row[]> {
+async function revokeAll(caller: Caller, ids: readonly string[], limits: RevokeLimits): Promise<readonly Row[]> {
   const rows: Row[] = [];
   let failure: Error | undefined;
   for (const lease of ids) {
     try {
-      const isUnknown = await isUnknownLease(caller, lease, trouble.timeout);
-      rows.push({ lease, ...(await revoke([caller], lease, trouble)), ...(isUnknown ? { unknown: true } : {}) });
+      const isUnknown = await isUnknownLease(caller, lease, limits.timeoutMs);
+      rows.push({ lease, ...(await revoke([caller], lease, limits)), ...(isUnknown ? { unknown: true } : {}) });
     } catch (error) {
       if (!(error instanceof Error)) throw error;
       failure ??= error;
@@ -104,7 +104,7 @@ async function revokeAll(caller: Caller, ids: readonly string[], trouble: Troubl
 /** False where the login may not look. */
 async function isUnknownLease(caller: Caller, id: string, timeout: number): Promise<boolean> {
   try {
-    return (await lookUp(caller, id, { timeout })) === undefined;
+    return (await lookUpLease(caller, id, { timeout })) === undefined;
   } catch (error) {
     if (!isQuorateError(error) || error.code === 'bug') throw error;
     return false;

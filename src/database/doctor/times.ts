@@ -7,7 +7,7 @@ import type { ListedLease } from '../lease.ts';
 import type { Caller } from '../caller.ts';
 import { partOf } from '../../vault/responses.ts';
 import { serverCli } from '../../vault/server-cli.ts';
-import { lookUpSelf } from '../child-token.ts';
+import { lookUpSelf } from '../../vault/tokens.ts';
 
 /** A role as the server has it, as far as a look at it goes. Times in seconds; 0 stands for the mount's own. */
 export interface RoleTimes {

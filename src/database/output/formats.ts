@@ -75,18 +75,6 @@ function githubBlock(name: string, value: string): string {
 }
 
 /**
- * Tells GitHub's runner to strike secrets out of the log. It masks line by line, so each line is named, and each form
- * in which it will appear.
- */
-export function githubMasks(secrets: readonly string[]): string {
-  const parts = new Set(
-    secrets.flatMap((secret) => [secret, ...secret.split(/[\r\n]+/)]).filter((part) => part.trim() !== ''),
-  );
-  const escape = (text: string): string => text.replaceAll('%', '%25').replaceAll('\r', '%0D').replaceAll('\n', '%0A');
-  return [...parts].map((part) => `::add-mask::${escape(part)}\n`).join('');
-}
-
-/**
  * https://www.postgresql.org/docs/current/libpq-pgpass.html. libpq looks up its own default socket folder, and which that
  * is depends on how it was built, as `localhost`.
  */

@@ -8,7 +8,7 @@ import { Secret } from '../../core/secret.ts';
 import type { CallOptions } from '../../vault/peer.ts';
 import { type Caller, refusal } from '../caller.ts';
 import { type Connection, logInAfresh, readConnection, resetPath, type ServerLogin } from '../connection.ts';
-import { tryLogin } from '../exec/database-side.ts';
+import { tryLogin } from '../verify-revoked.ts';
 import { issue, revoke } from '../lease.ts';
 import type { AccountSession, SecondAdmin } from './second-admin.ts';
 
@@ -205,7 +205,7 @@ async function finish(request: RotateRequest, outcome: Rotated['outcome'], oldWa
 async function proveServer({ caller, connection, role, signal }: RotateRequest): Promise<void> {
   const credential = await issue(caller, connection.mount, role, { signal });
   credential.password.wipe();
-  await revoke([caller], credential.lease.id, { timeout: REQUEST_TIMEOUT });
+  await revoke([caller], credential.lease.id, { timeoutMs: REQUEST_TIMEOUT });
 }
 
 async function tryOld({ old, connection }: RotateRequest): Promise<'accepted' | 'refused' | 'unknown' | undefined> {

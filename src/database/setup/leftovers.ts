@@ -2,7 +2,8 @@ import type { Session } from '../../vault/peer.ts';
 import type { Members } from '../../vault/responses.ts';
 import { type Leftover, loginsLeft } from '../../vault/setup/leftovers.ts';
 import { loginPath } from '../../vault/setup/logins.ts';
-import { leasePolicy, loginPolicy, roleOfLogin, tokenRole } from './policies.ts';
+import { tokenRoleFor } from '../token-role.ts';
+import { leasePolicy, loginPolicy, roleOfLogin } from './policies.ts';
 import type { Setup } from './schema.ts';
 
 /**
@@ -27,7 +28,7 @@ export async function findLeftovers(session: Session, setup: Setup, signal: Abor
     if (live?.['db_name'] === connection.name) {
       roles.push({ path: `${mount}/roles/${role}`, lines: [`- db_name: ${connection.name}`] });
     }
-    for (const path of [`auth/token/roles/${tokenRole(role)}`, `sys/policies/acl/${leasePolicy(role)}`]) {
+    for (const path of [`auth/token/roles/${tokenRoleFor(role)}`, `sys/policies/acl/${leasePolicy(role)}`]) {
       if ((await session.read(path, { signal })) !== null) roles.push({ path, lines: [] });
     }
     roles.push({ path: `sys/policies/acl/${loginPolicy(role)}`, lines: [] });

@@ -2,7 +2,8 @@ import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { Change } from '../../vault/setup/changes.ts';
 import { type PolicyRule, policyText } from '../../vault/setup/resource.ts';
 import type { Session } from '../../vault/peer.ts';
-import { storeRules } from '../../vault/sealed-store.ts';
+import { storeRules } from '../../credentials/idempotency-store.ts';
+import { tokenRoleFor } from '../token-role.ts';
 import type { Setup, SetupRole } from './schema.ts';
 
 /** The policy of the child token that a lease hangs on: to get it, keep it, end it, and see that it is gone. */
@@ -16,8 +17,6 @@ export const roleOfLogin = (policy: string): string | undefined =>
 const operatorPolicy = (mount: string): string => `quorate-db-${mount}-operator`;
 /** The policy of who rotates the connection's own password, and repairs the connection: whoever has it can point the connection elsewhere. */
 const adminPolicy = (mount: string, connection: string): string => `quorate-db-${mount}-${connection}-admin`;
-/** The token role that child tokens of a role are made by: it binds them to networks, which a plain child cannot be. */
-export const tokenRole = (role: string): string => `quorate-db-${role}`;
 
 const LEASES = [
   ['sys/leases/lookup', 'update'],
@@ -76,7 +75,7 @@ function loginRules(setup: Setup, role: SetupRole): PolicyRule[] {
     [`${setup.mount}/roles/${role.name}`, 'read'],
     [`${setup.mount}/config/${setup.connection.name}`, 'read'],
     ...LEASES,
-    [`auth/token/create/${tokenRole(role.name)}`, 'update'],
+    [`auth/token/create/${tokenRoleFor(role.name)}`, 'update'],
     ...(setup.idempotency ? storeRules() : []),
   ];
 }

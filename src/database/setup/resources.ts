@@ -1,8 +1,9 @@
 import { defined } from '../../core/defined.ts';
 import { loginResources, type SetupLogin as Login } from '../../vault/setup/logins.ts';
 import { plain, type Resource } from '../../vault/setup/resource.ts';
-import { storeResources } from '../../vault/sealed-store.ts';
-import { leasePolicy, loginPolicy, policiesOf, tokenRole } from './policies.ts';
+import { storeResources } from '../../credentials/idempotency-store.ts';
+import { tokenRoleFor } from '../token-role.ts';
+import { leasePolicy, loginPolicy, policiesOf } from './policies.ts';
 import type { LoadedSetup, Setup, SetupLogin } from './schema.ts';
 import { engineOf } from './engines.ts';
 
@@ -23,7 +24,7 @@ export function resourcesOf({ setup, ca, files }: LoadedSetup): readonly Resourc
     ),
     ...Object.entries(policiesOf(setup)).map(([name, policy]) => plain(`sys/policies/acl/${name}`, { policy })),
     ...roles.map((role) =>
-      plain(`auth/token/roles/${tokenRole(role.name)}`, {
+      plain(`auth/token/roles/${tokenRoleFor(role.name)}`, {
         allowed_policies: [leasePolicy(role.name)],
         token_no_default_policy: true,
         orphan: false,

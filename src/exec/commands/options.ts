@@ -1,9 +1,27 @@
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import type { OptionValues } from '../../cli/command.ts';
-import { variableOptions } from '../../database/commands/options.ts';
+import { programOptions } from '../../cli/program-options.ts';
+import { jobOptions, variableOptions } from '../../database/commands/options.ts';
 
 export const options = {
-  'db': { value: 'ROLE', description: 'a database login, as quorate db exec gives it' },
+  'db': {
+    value: 'ROLE,...',
+    repeat: true,
+    description:
+      'a database user; with several: reports,prefix=REPORTS_; also target, preset, env, file, database-ca, prove-at',
+  },
+  'kv': {
+    value: 'PATH#FIELD=NAME',
+    repeat: true,
+    description:
+      'a field of a KV secret in the variable NAME; PATH alone gives every field; settings after a comma: version=N, prefix=APP_, names=keep, decode=base64',
+  },
+  'kv-file': { value: 'PATH#FIELD=NAME', repeat: true, description: 'the same in a private file that NAME names' },
+  'env-file': {
+    value: 'FILE',
+    repeat: true,
+    description: 'a .env file, whose values may refer to secrets: kv://secret/app/password',
+  },
   'cert': {
     value: 'ROLE,...',
     repeat: true,
@@ -13,66 +31,57 @@ export const options = {
   'ssh': {
     value: 'ROLE,...',
     repeat: true,
-    description: 'an SSH certificate in an agent of its own: admin,principal=root; also ttl, extension',
+    description:
+      'an SSH certificate in a private ssh-agent: admin,principal=root; also ttl, extension, key-type=ed25519',
   },
   'transit': {
     value: 'KEY,...',
     repeat: true,
-    description:
-      'a login that can use this encryption key and do nothing else, in BAO_TOKEN and VAULT_TOKEN; or token=NAME',
+    description: 'a token that can use only this encryption key, in BAO_TOKEN and VAULT_TOKEN; or token=NAME',
   },
   'kubernetes': {
     value: 'ROLE,...',
+    repeat: true,
     description:
-      'a login to a Kubernetes cluster, in a private file that KUBECONFIG names: deploy,namespace=apps; also ttl, server, ca, cluster-role-binding',
+      'a Kubernetes service account, in a private file that KUBECONFIG names: deploy,namespace=apps; also ttl, server, ca, cluster-role-binding, config=NAME',
   },
-  'kv': {
+  'read': {
     value: 'PATH#FIELD=NAME',
     repeat: true,
-    description: 'a value of a KV store in the variable NAME; PATH alone gives every field of the secret',
+    description:
+      'fields that any path returns, selected as with --kv; a lease is renewed and revoked; as=file passes files',
   },
-  'kv-file': {
+  'write': {
     value: 'PATH#FIELD=NAME',
     repeat: true,
-    description: 'the same in a private file that NAME names',
+    description: 'the same for a path that is written, with parameters: aws/sts/deploy?ttl=15m',
   },
-  'env-file': {
-    value: 'FILE',
-    repeat: true,
-    description: 'a .env file, whose values may refer to secrets: kv://secret/app/password',
-  },
-  'watch': { description: 'restart the program when a KV secret changes; with --reload, send it that signal' },
-  'watch-interval': { value: 'TIME', description: 'how often to look for that (default: 30s)' },
+  'watch': { description: 'restart the program when a secret of --kv or --read changes; with --reload, signal it' },
   'reload': {
     value: 'SIGNAL',
-    description: 'send the program this signal, such as SIGHUP, when files that it was given are replaced',
+    description: 'replace files under the running program, and send it this signal, such as SIGHUP',
   },
   'on-expiry': {
     value: 'WHAT',
-    choices: ['term', 'ignore', 'restart'],
+    choices: ['term', 'ignore', 'restart', 'replace'],
     description:
-      'when something can no longer be renewed: terminate the program (default), let it continue, or restart it with a new one',
+      'when a credential can no longer be renewed: terminate the program (default), let it continue, restart it with a new one (default with --watch), or replace its files',
   },
-  'drain': { value: 'TIME', description: 'how long before that end (default: a quarter of its TTL, at most 30s)' },
   'idempotency-key': {
     value: 'KEY',
-    description: 'a job that is repeated with the same key gets the same credentials again, not further ones',
+    description: 'a job that is repeated with the same key gets the same credentials again',
   },
-  'token-ttl': {
-    value: 'TIME',
-    description: 'how long a database login or a token stays valid if this machine crashes (default: 3m)',
-  },
-  'revoke-timeout': { value: 'TIME', description: 'how long to keep trying to revoke (default: 1m)' },
-  'receipt': { value: 'FILE', description: 'write a JSON report of the run to this new file' },
-  'mask': { description: "first have GitHub mask all secrets in the job's log" },
-  'keep-token': { description: "leave quorate's own Vault token in the environment of the program" },
+  ...programOptions,
   'pristine': { description: "give the program none of the shell's variables but PATH" },
   'preset': { ...variableOptions.preset, description: 'with --db: use these variable names, as quorate db exec does' },
-  'env': { ...variableOptions.env, description: 'with --db: a variable of your own, such as DB_USER=username' },
-  'target': { ...variableOptions.target, description: 'with --db: the address of the database, without credentials' },
-  'database-ca': { ...variableOptions['database-ca'], description: "with --db: the database's certificate authority" },
+  'env': { ...variableOptions.env, description: 'with --db: a variable of your choice, such as DB_USER=username' },
+  'target': { ...variableOptions.target, description: "with --db: the database's address, without credentials" },
+  'database-ca': { ...variableOptions['database-ca'], description: "with --db: the database's CA certificate" },
+  'file': { ...jobOptions.file, description: `with --db: ${jobOptions.file.description}` },
+  'prove': { description: `with --db: ${jobOptions.prove.description}` },
+  'prove-at': jobOptions['prove-at'],
   ...clusterOptions,
   ...loginOption,
 } as const;
-/** As they were given. */
+
 export type Values = OptionValues<typeof options>;

@@ -1,97 +1,68 @@
+import { resolve } from 'node:path';
 import type { Context } from '../../cli/context.ts';
-import { logIn } from '../../cli/log-in.ts';
-import { PrivateFolder } from '../folder.ts';
-import type { Provider } from '../grant.ts';
-import { LastingLogin } from '../login.ts';
-import { type Memory, openMemory } from '../memory.ts';
-import type { RoleRequest } from '../role-request.ts';
-import type { Values } from './options.ts';
-import type { Wanted } from './wanted.ts';
+import type { ProgramContext } from '../../cli/run-program.ts';
+import type { Provider } from '../../credentials/credential.ts';
+import type { PrivateAgent } from '../../credentials/providers/ssh-agent.ts';
+import { readSetting } from '../../credentials/role-request.ts';
+import type { ExecSpec } from './spec.ts';
 
-export interface Provision {
-  readonly providers: readonly Provider[];
-  /** Once everything has ended that they gave. */
-  readonly close: () => Promise<void>;
-}
+type ProviderFactory = (run: ProgramContext) => Provider;
 
-interface ProvisionRequest {
-  readonly signal: AbortSignal;
-  /** Sends the running program a signal. */
-  readonly tell: (signal: NodeJS.Signals) => void;
-}
-
-/** Logs in, and prepares what will ask for each thing. @throws QuorateError as `logIn`. */
-export async function openProviders(
+/** Loads only the providers that are requested. Their order is that of the receipt. @throws QuorateError `usage`. */
+export async function loadProviders(
   context: Context,
-  values: Values,
-  wanted: Wanted,
-  { signal, tell }: ProvisionRequest,
-): Promise<Provision> {
-  const { kv, certificates, ssh, transit, kubernetes, database, reload, times } = wanted;
-  const again = (): ReturnType<typeof logIn> => logIn(context, values, { unchecked: true });
-  const login = await again();
-  const asker = new LastingLogin(login, again);
-  const { warn } = context.output;
-  let made: Promise<PrivateFolder> | undefined;
-  const folder = (): Promise<PrivateFolder> => (made ??= PrivateFolder.make(context.env));
-  const common = { asker, folder, warn };
-  const told = (name: NodeJS.Signals) => (): void => {
-    tell(name);
-  };
-  const notify = reload === undefined ? undefined : told(reload);
-  const key = values['idempotency-key'];
-  const memoryOf = (role: RoleRequest): Memory | undefined =>
-    key === undefined ? undefined : openMemory(asker, role, key);
-
-  const providers: Provider[] = [];
+  spec: ExecSpec,
+  isWatched: boolean,
+): Promise<readonly ProviderFactory[]> {
+  const { kv, certificates, ssh, transit, kubernetes, databases, reads, writes } = spec;
+  const factories: ProviderFactory[] = [];
   if (kv !== undefined) {
-    const { kvProvider } = await import('../providers/kv.ts');
-    const watch = values.watch === true ? { every: times.watch, notify } : undefined;
-    providers.push(kvProvider({ ...common, ...kv, watch }));
+    const { kvProvider } = await import('../../credentials/providers/kv.ts');
+    factories.push((run) => kvProvider(kv, run));
   }
-  if (certificates.length > 0) {
-    const { certificateProvider } = await import('../providers/certificate.ts');
-    for (const one of certificates) {
-      const memory = memoryOf(one);
-      providers.push(certificateProvider({ ...common, wanted: one, notify, revokeTimeout: times.revoke, memory }));
+  for (const role of certificates) {
+    const { pkiProvider } = await import('../../credentials/providers/pki.ts');
+    factories.push((run) => pkiProvider(role, run));
+  }
+  if (ssh.length > 0) factories.push(await loadSsh(context, spec));
+  for (const role of transit) {
+    const { transitProvider } = await import('../../credentials/providers/transit.ts');
+    factories.push((run) => transitProvider(role, run));
+  }
+  for (const role of kubernetes) {
+    const { kubernetesProvider } = await import('../../credentials/providers/kubernetes.ts');
+    const ca = readSetting(role, 'ca');
+    factories.push((run) => kubernetesProvider(role, ca === undefined ? undefined : resolve(context.cwd, ca), run));
+  }
+  for (const database of databases) {
+    const { prepareDatabase } = await import('../../database/commands/provider.ts');
+    factories.push(await prepareDatabase(context, database, database.options));
+  }
+  if (reads.length + writes.length > 0) {
+    const { groupSelectors, pathProvider } = await import('../../credentials/providers/path.ts');
+    for (const path of [...groupSelectors('read', reads, isWatched), ...groupSelectors('write', writes, isWatched)]) {
+      factories.push((run) => pathProvider(path, run));
     }
   }
-  if (ssh.length > 0) {
-    const { sshProvider } = await import('../providers/ssh.ts');
-    const [{ run }, path] = [await context.programs(), context.env['PATH'] ?? ''];
-    providers.push(sshProvider({ ...common, wanted: ssh, run, path, memoryOf }));
-  }
-  if (transit.length > 0) {
-    const [{ transitProvider }, { variablesFor }] = await Promise.all([
-      import('../providers/transit.ts'),
-      import('../../vault/environment.ts'),
-    ]);
-    const { session } = login;
-    const server = variablesFor(session.peer.settings, session.peer.address);
-    const { tokenTtl, revoke: revokeTimeout } = times;
-    for (const one of transit) {
-      const request = { ...{ asker, wanted: one, server, tokenTtl, revokeTimeout }, warn };
-      providers.push(transitProvider({ ...request, memory: memoryOf(one) }));
-    }
-  }
-  if (kubernetes !== undefined) {
-    const { kubernetesProvider } = await import('./kubernetes.ts');
-    const memory = memoryOf(kubernetes);
-    providers.push(kubernetesProvider(context, { ...common, ...{ wanted: kubernetes, login, again, times, memory } }));
-  }
-  let closeDatabase: (() => Promise<void>) | undefined;
-  if (database !== undefined) {
-    const { prepareDatabase } = await import('./database.ts');
-    const prepared = await prepareDatabase(context, values, { ...{ wanted: database, login, again, signal }, times });
-    providers.push(prepared.provider);
-    closeDatabase = prepared.close;
-  }
-  return {
-    providers,
-    async close() {
-      await closeDatabase?.();
-      await (await made?.catch(() => undefined))?.remove();
-      asker.close();
-    },
+  return factories;
+}
+
+async function loadSsh(context: Context, { ssh }: ExecSpec): Promise<ProviderFactory> {
+  const [{ sshProvider }, agents, { run: runTool }] = await Promise.all([
+    import('../../credentials/providers/ssh.ts'),
+    import('../../credentials/providers/ssh-agent.ts'),
+    context.programs(),
+  ]);
+  return (run) => {
+    let starting: Promise<PrivateAgent> | undefined;
+    const agent = (): Promise<PrivateAgent> =>
+      (starting ??= run
+        .folder()
+        .then(({ path }) => agents.PrivateAgent.start(path, runTool, context.env['PATH'] ?? '')));
+    // The agent runs even if no certificate was issued.
+    run.atEnd(async () => {
+      await (await starting?.catch(() => undefined))?.stop();
+    });
+    return sshProvider(ssh, { run: runTool, agent }, run);
   };
 }

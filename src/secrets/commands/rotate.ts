@@ -1,22 +1,18 @@
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { defineCommand } from '../../cli/command.ts';
 import type { Context } from '../../cli/context.ts';
-import { logIn } from '../../cli/log-in.ts';
+import { runProgram } from '../../cli/run-program.ts';
 import { missingRules } from '../../ceremony/rights.ts';
 import { EXIT, isQuorateError, QuorateError } from '../../core/errors.ts';
-import type { Job, JobEnd } from '../../core/programs/job.ts';
+import type { JobEnd } from '../../core/programs/job.ts';
 import { Secret } from '../../core/secret.ts';
-import { jobEnvironment } from '../../database/exec/environment.ts';
-import { PrivateFolder } from '../../exec/folder.ts';
-import type { Grant } from '../../exec/grant.ts';
-import { LastingLogin } from '../../exec/login.ts';
-import { kvProvider } from '../../exec/providers/kv.ts';
-import { parseWish, type Wish } from '../../exec/reference.ts';
-import { runWith } from '../../exec/run.ts';
+import type { JobLogin } from '../../credentials/login.ts';
+import { kvProvider } from '../../credentials/providers/kv.ts';
+import { parseSelector } from '../../credentials/selector.ts';
 import { findStore } from '../../vault/kv-store.ts';
 import { serverCli } from '../../vault/server-cli.ts';
-import { type Asker, readVersioned, type VersionedPlace } from '../../vault/versioned.ts';
-import { hasFields, parseFields, storeFields } from '../store.ts';
+import { type Asker, readVersioned, type VersionedEntry, type VersionedPlace } from '../../vault/versioned.ts';
+import { assertReplacesSecret, parseFields, storeFields } from '../store.ts';
 
 /** Servers take no larger value. */
 const LARGEST = 1 << 20;
@@ -51,30 +47,58 @@ export const command = defineCommand({
     },
   ],
   async run(context, values, [path = '', ...words]) {
-    if (words.length === 0) throw new QuorateError('usage', 'no program to run was given after --');
-    const wishes = values.kv?.map((one) => parseWish(one)) ?? [{ path, field: undefined, name: undefined }];
-    const again = (): ReturnType<typeof logIn> => logIn(context, values, { unchecked: true });
-    const login = await again();
-    const asker = new LastingLogin(login, again);
-    try {
-      const { signal } = context;
-      const place = await placeOf(asker, path, signal);
-      const data = `${place.mount}/data/${place.path}`;
-      // Before the program makes a value that could not be stored.
-      const lacking = await missingRules(login.session, [[data, 'read', 'update']], { reading: false, signal });
-      if (lacking.length > 0) {
-        throw new QuorateError('denied', `this login may not write ${path}, so that the program was not started`, {
-          hint: `It needs: path "${data}" { capabilities = ["read", "update"] }`,
-        });
-      }
-      const version = await rotate(context, { asker, place, path, words, wishes, undo: values.undo });
-      context.output.result({ path, version }, () => [`rotated  ${path}, version ${version}`]);
-      return EXIT.done;
-    } finally {
-      asker.close();
-    }
+    const selectors = values.kv?.map((one) => parseSelector(one)) ?? [{ path, field: undefined, name: undefined }];
+    let secret: RotatedSecret | undefined;
+    await runProgram(context, values, {
+      command: words,
+      onExpiry: 'ignore',
+      capture: LARGEST,
+      providers: [
+        async (run) => {
+          secret = await openSecret(run.login, path, context.signal);
+          return kvProvider({ selectors, templates: new Map(), isWatched: false }, run);
+        },
+      ],
+      async afterExit(job, end, env) {
+        const printed = (await job.output) ?? new Uint8Array();
+        try {
+          if (secret === undefined) throw new QuorateError('bug', 'the hook ran before its secret was read');
+          const fields = newFields(words[0] ?? '', end, printed);
+          const version = await store(context, secret, fields, () => takeBack(context, values.undo, env, printed));
+          context.output.result({ path, version }, () => [`rotated  ${path}, version ${version}`]);
+        } finally {
+          printed.fill(0);
+        }
+      },
+    });
+    return EXIT.done;
   },
 });
+
+interface RotatedSecret {
+  readonly session: Asker;
+  readonly path: string;
+  readonly place: VersionedPlace;
+  readonly read: VersionedEntry;
+}
+
+/** Reads the secret, and checks that it can be written, before the hook creates a value. */
+async function openSecret({ session, current }: JobLogin, path: string, signal: AbortSignal): Promise<RotatedSecret> {
+  const place = await placeOf(session, path, signal);
+  const data = `${place.mount}/data/${place.path}`;
+  const lacking = await missingRules(current.session, [[data, 'read', 'update']], { reading: false, signal });
+  if (lacking.length > 0) {
+    throw new QuorateError('denied', `this login may not write ${path}, so that the program was not started`, {
+      hint: `It needs: path "${data}" { capabilities = ["read", "update"] }`,
+    });
+  }
+  // This read precedes that of the hook's variables, so a write in between fails the check-and-set.
+  const read = await readVersioned(session, place, signal);
+  if (read.data !== undefined) return { session, path, place, read };
+  throw new QuorateError('server-error', `there is no secret at ${path}`, {
+    hint: `Write the first value yourself: ${serverCli()} kv put ${path} NAME=VALUE`,
+  });
+}
 
 async function placeOf(asker: Asker, path: string, signal: AbortSignal): Promise<VersionedPlace> {
   const { mount, isVersioned } = await findStore(asker, path, { signal });
@@ -86,68 +110,24 @@ async function placeOf(asker: Asker, path: string, signal: AbortSignal): Promise
   });
 }
 
-interface Rotation {
-  readonly asker: Asker;
-  readonly place: VersionedPlace;
-  readonly path: string;
-  readonly words: readonly string[];
-  readonly wishes: readonly Wish[];
-  readonly undo: string | undefined;
-}
-
-/** @returns the new version. */
-async function rotate(context: Context, { asker, place, path, words, wishes, undo }: Rotation): Promise<number> {
-  const cancelling = new AbortController();
-  const signal = AbortSignal.any([context.signal, cancelling.signal]);
-  // Read before what the program gets: if somebody writes in between, this version is the older one, and nothing is stored.
-  const read = await readVersioned(asker, place, signal);
-  if (read.data === undefined) {
-    throw new QuorateError('server-error', `there is no secret at ${path}`, {
-      hint: `Write the first value yourself: ${serverCli()} kv put ${path} NAME=VALUE`,
-    });
+/** @param undo takes back a value that is not stored, and describes the result. @returns the new version. */
+async function store(
+  context: Context,
+  { session, path, place, read }: RotatedSecret,
+  fields: Readonly<Record<string, unknown>>,
+  undo: () => Promise<string>,
+): Promise<number> {
+  assertReplacesSecret(path, read.data, fields);
+  try {
+    return await context.output.progress('storing the new value', () => storeFields(session, place, read, fields));
+  } catch (error) {
+    if (!isQuorateError(error)) throw error;
+    const hint =
+      error.code === 'outcome-unknown'
+        ? `Revoke neither value before you have looked: ${serverCli()} kv get ${path}. If the new one is not there, run this again.`
+        : await undo();
+    throw new QuorateError(error.code, error.message, { hint });
   }
-  const { warn } = context.output;
-  const provide = kvProvider({
-    ...{ asker, wishes, warn, templates: new Map(), fileWishes: [] },
-    folder: () => PrivateFolder.make(context.env),
-  });
-  let job: Job | undefined;
-  let env: Readonly<Record<string, string>> = {};
-  const start = async ({ variables }: Grant): Promise<Job> => {
-    env = jobEnvironment(await context.programEnvironment(), variables);
-    if (signal.aborted) throw new QuorateError('cancelled', 'interrupted before the program was started');
-    job = await context.startJob({ command: words, env, cwd: context.cwd, capture: LARGEST });
-    return job;
-  };
-  const finish = async (program: JobEnd): Promise<number> => {
-    const printed = (await job?.output) ?? new Uint8Array();
-    try {
-      const fields = newFields(words[0] ?? '', program, printed);
-      if (hasFields(read.data, fields)) {
-        throw new QuorateError('program-failed', `the program printed values that ${path} has already`, {
-          hint: 'Nothing was written. Did it make a new one?',
-        });
-      }
-      const store = (): Promise<number> => storeFields(asker, place, read, fields);
-      return await context.output.progress('storing the new value', store).catch(async (error: unknown) => {
-        if (!isQuorateError(error)) throw error;
-        const isUnknown = error.code === 'outcome-unknown';
-        const left = isUnknown
-          ? `Revoke neither value before you have looked: ${serverCli()} kv get ${path}. If the new one is not there, run this again.`
-          : await takeBack(context, undo, env, printed);
-        throw new QuorateError(error.code, error.message, { hint: left });
-      });
-    } finally {
-      printed.fill(0);
-    }
-  };
-  return runWith<Grant, number>({
-    ...{ onExpiry: 'ignore', start, startAgain: start, warn, cancelling },
-    acquire: () => provide({ signal }),
-    retire: () => Promise.resolve(),
-    finish: ({ program }) => finish(program),
-    takeSignals: context.takeSignals,
-  });
 }
 
 /** @throws QuorateError `program-failed`. */

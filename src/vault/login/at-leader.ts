@@ -3,6 +3,7 @@ import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { clusterSession } from '../cluster-session.ts';
 import { findLeader } from '../leader.ts';
 import type { Peer } from '../peer.ts';
+import { CONNECT_TIMEOUT_MS } from '../transient.ts';
 import type { ClusterLogin, Login } from './outcome.ts';
 
 /** An election takes a second or two. */
@@ -19,7 +20,7 @@ export async function logInAtLeader(
   logInAt: (peer: Peer) => Promise<Login>,
   signal: AbortSignal,
 ): Promise<ClusterLogin> {
-  const deadline = Date.now() + ELECTION;
+  const started = Date.now();
   for (;;) {
     const faults: QuorateError[] = [];
     for (const peer of await leaderFirst(peers, signal)) {
@@ -33,7 +34,8 @@ export async function logInAtLeader(
     }
     // A standby that has lost its leader sends elsewhere; where there is no other peer, so does a load balancer.
     const elects = faults.some(({ code }) => code === 'not-ready' || (code === 'server-redirect' && peers.length > 1));
-    if (!elects || Date.now() > deadline) {
+    const isUnreachable = faults.every(({ code }) => code === 'server-unreachable');
+    if (Date.now() - started >= (elects ? ELECTION : isUnreachable ? CONNECT_TIMEOUT_MS : 0)) {
       throw faults.at(-1) ?? new QuorateError('cluster-unknown', 'the cluster has no peers');
     }
     await pause(BETWEEN, undefined, { signal }).catch(() => {

@@ -1,14 +1,13 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { isQuorateError, type QuorateError } from '../../core/errors.ts';
 import { isUnknownToken, refusal } from '../refusal.ts';
 import type { Peer, Session } from '../peer.ts';
-import { lastingSession } from './lasting.ts';
+import { tryRevokeSelf } from '../tokens.ts';
+import { reauthenticatingSession } from './reauthenticating.ts';
 import type { Login } from './outcome.ts';
 
 /** A token that was made on the leader reaches its standbys a moment later. */
 const REPLICATION = 3000;
 const POLL = 200;
-const END_TIMEOUT = 5000;
 const LOOK = 'auth/token/lookup-self';
 
 /**
@@ -31,7 +30,7 @@ export class HeldLogin {
    */
   async login(peer: Peer): Promise<Login> {
     const login = await this.#open(peer);
-    return { ...login, session: lastingSession(login.session, async () => (await this.#open(peer)).session) };
+    return { ...login, session: reauthenticatingSession(login.session, async () => (await this.#open(peer)).session) };
   }
 
   async #open(peer: Peer): Promise<Login> {
@@ -68,7 +67,7 @@ export async function endLogins(
   for (const { login, peers } of logins) {
     const { session, accessor } = login;
     try {
-      if (!(await revoked(session, peers))) left.push(accessor ?? 'none');
+      if (!(await revoked(login, peers))) left.push(accessor ?? 'none');
     } finally {
       session.close();
     }
@@ -93,23 +92,14 @@ async function knows(session: Session): Promise<boolean> {
   }
 }
 
-async function revoked(session: Session, peers: readonly Peer[]): Promise<boolean> {
+async function revoked({ session, accessor }: Login, peers: readonly Peer[]): Promise<boolean> {
   for (const peer of [session.peer, ...peers.filter((one) => one !== session.peer)]) {
     const own = session.at(peer);
     try {
-      const options = { timeout: END_TIMEOUT };
-      await own.request('POST', 'auth/token/revoke-self', {}, options).catch(unlessFault);
-      if (isUnknownToken(await own.request('GET', LOOK, undefined, options))) return true;
-    } catch (error) {
-      unlessFault(error);
+      if (await tryRevokeSelf(own, accessor)) return true;
     } finally {
       own.close();
     }
   }
   return false;
-}
-
-function unlessFault(error: unknown): QuorateError {
-  if (!isQuorateError(error) || error.code === 'bug') throw error;
-  return error;
 }

@@ -4,6 +4,7 @@ import { readAuth } from '../responses.ts';
 import { Secret } from '../../core/secret.ts';
 import { refusal } from '../refusal.ts';
 import { serverCli } from '../server-cli.ts';
+import { retryTransient } from '../transient.ts';
 
 /** A session, and what the server says about its token. */
 export interface Login {
@@ -24,8 +25,8 @@ export interface ClusterLogin extends Login {
 export type Understand = (reply: Reply) => QuorateError | undefined | Promise<QuorateError | undefined>;
 
 /**
- * Sends a login request, once (a secret id may be good for one use only), and opens a session with the token that
- * comes back.
+ * Sends a login request, and opens a session with the token that comes back. A proxy's 502, 503 or 504 is retried; if
+ * the first request used up a secret ID, the retry is denied.
  * @throws QuorateError what `understand` makes of a refusal; else `denied` for refused credentials, `server-unsupported`
  * for a wanted second factor, `sealed`, `not-ready` (a standby that knows no leader), `server-error`.
  */
@@ -37,7 +38,7 @@ export async function loginAt(
   understand: Understand = () => undefined,
 ): Promise<Login> {
   const anonymous = peer.session();
-  const reply = await anonymous.request('POST', path, body, options);
+  const reply = await retryTransient(() => anonymous.request('POST', path, body, options), options, 0);
   if (reply.status !== 200) throw notReady(peer, reply) ?? (await understand(reply)) ?? refused(peer, path, reply);
   const auth = readAuth(reply.body);
   if (auth === undefined) {

@@ -1,22 +1,45 @@
 import { join, resolve } from 'node:path';
 import { type Environment, readPathVariable, readVariable } from '../environment.ts';
-import { isQuorateError, QuorateError } from '../../core/errors.ts';
+import { assertFault, isQuorateError, QuorateError } from '../../core/errors.ts';
 import { readSecretFile } from '../../core/files/files.ts';
 import { configuredHelper, tokenFromHelper } from './helper.ts';
 import type { LoginMethod } from './method.ts';
 import type { Login } from './outcome.ts';
 import type { CallOptions, Peer } from '../peer.ts';
-import { readLookup } from '../responses.ts';
+import { payloadOf, readLookup } from '../responses.ts';
 import { Secret } from '../../core/secret.ts';
+import { isUnknownToken } from '../refusal.ts';
 import { cliVariable, serverCli } from '../server-cli.ts';
+import { requestSelf } from '../tokens.ts';
+import { retryTransient } from '../transient.ts';
 
-/** With the token that is at hand. */
-export const withSurroundingToken: LoginMethod<'token'> = async (peer, _auth, surroundings, options) =>
-  loginWithToken(peer, await tokenFromSurroundings(surroundings), options, surroundings.unchecked);
+/** With the token that is at hand, or without one through Vault Agent or Vault Proxy. */
+export const withSurroundingToken: LoginMethod<'token'> = async (peer, _auth, surroundings, options) => {
+  const { env, unchecked = false } = surroundings;
+  const token = await tokenFromSurroundings(surroundings);
+  if (token !== undefined) return loginWithToken(peer, token, options, unchecked);
+  // Ceremonies talk to the peers themselves, where a request without a token would only be audited as denied.
+  const mayBeAgent = unchecked || readVariable(env, 'AGENT_ADDR') !== undefined;
+  const login = mayBeAgent ? await loginWithAutoAuth(peer, options) : undefined;
+  if (login !== undefined) return login;
+  throw new QuorateError('token-missing', 'there is no token', {
+    hint: `Log in with ${serverCli()} login, set ${cliVariable('TOKEN')}, or describe a login under auth in quorate.yaml. An agent needs use_auto_auth_token = true.`,
+  });
+};
 
-/** With a token from a file that is its owner's alone. */
+/** With a token from a file. Its group may read it: an agent's sink has mode 0640 by default. */
 export const withTokenFile: LoginMethod<'token-file'> = async (peer, { file }, { unchecked }, options) =>
-  loginWithToken(peer, await readSecretFile(file, { form: 'word' }), options, unchecked);
+  loginWithToken(peer, await readSecretFile(file, { form: 'word', allowsGroupRead: true }), options, unchecked);
+
+/** Returns a session without a token, if an agent adds its auto-auth token to requests. */
+async function loginWithAutoAuth(peer: Peer, options: CallOptions): Promise<Login | undefined> {
+  const session = peer.session();
+  const reply = await retryTransient(() => requestSelf(session, options), options, 0).catch(assertFault);
+  if (reply === undefined || (reply.status !== 200 && (reply.status !== 403 || isUnknownToken(reply))))
+    return undefined;
+  const policies = reply.status === 200 ? readLookup(peer.name, payloadOf(reply)).policies : [];
+  return { session, accessor: undefined, policies, own: false };
+}
 
 /**
  * Opens a session with `token` (which is wiped here) after the server has said whose it is, or with `unchecked` without.
@@ -43,27 +66,24 @@ async function loginWithToken(peer: Peer, token: Secret, options: CallOptions, u
 /**
  * Where `bao` and `vault` look, in their order: BAO_TOKEN, VAULT_TOKEN, the token helper that BAO_CONFIG_PATH
  * (default ~/.bao, then ~/.vault) names, the file that BAO_TOKEN_PATH names (default ~/.vault-token).
- * @throws QuorateError `token-missing`; `file-mode` for a token file that others can read; `program-failed`.
+ * @throws QuorateError `file-mode` for a token file that others can read; `program-failed`.
  */
 async function tokenFromSurroundings(
   surroundings: Readonly<{ env: Environment; home: string; signal?: AbortSignal | undefined }>,
-): Promise<Secret> {
+): Promise<Secret | undefined> {
   const { env, home, signal } = surroundings;
   const given = readVariable(env, 'TOKEN');
   if (given !== undefined) return Secret.fromText(given);
   const helper = await configuredHelper(env, home);
   const found = helper === undefined ? await fromTokenFile(env, home) : await tokenFromHelper(helper, env, signal);
-  if (found !== undefined && found.length > 0) return found;
-  throw new QuorateError('token-missing', 'there is no token', {
-    hint: `Log in with ${serverCli()} login, set ${cliVariable('TOKEN')}, or describe a login under auth in quorate.yaml.`,
-  });
+  return found !== undefined && found.length > 0 ? found : undefined;
 }
 
 async function fromTokenFile(env: Environment, home: string): Promise<Secret | undefined> {
   const named = readPathVariable(env, 'TOKEN_PATH');
   const file = named === undefined ? join(home, '.vault-token') : resolve(named);
   try {
-    return await readSecretFile(file, { form: 'word' });
+    return await readSecretFile(file, { form: 'word', allowsGroupRead: named !== undefined });
   } catch (error) {
     if (named === undefined && isQuorateError(error, 'file-missing')) return undefined;
     throw error;

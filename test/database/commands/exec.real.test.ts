@@ -3,10 +3,11 @@ import { existsSync, readFileSync } from 'node:fs';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { Receipt } from '../../../src/database/exec/receipt.ts';
+import type { Receipt } from '../../../src/database/receipt.ts';
 import { sharedBroker } from '../../support/broker.ts';
 import { callPeer } from '../../support/cluster.ts';
 import { startCuttingProxy } from '../../support/cutting-proxy.ts';
+import { isRunning } from '../../support/processes.ts';
 import { errorCode, MAIN, quorate } from '../../support/quorate.ts';
 import { waitUntil } from '../../support/wait.ts';
 
@@ -137,7 +138,7 @@ describe('db exec', () => {
     expect(await left()).toBe(0);
   });
 
-  it('leaves neither the credential nor its file when everything is killed', async () => {
+  it('leaves neither the credential nor its file when quorate is killed', async () => {
     const options = ['read', '--token-ttl', '5s', '--file', 'pgpass'];
     const running = start(options, 'echo "$PGPASSFILE"; echo $$; exec sleep 300');
     let out = '';
@@ -146,7 +147,7 @@ describe('db exec', () => {
     const [file = '', program] = out.split('\n');
     expect([existsSync(file), await left()]).toEqual([true, 1]);
     running.child.kill('SIGKILL');
-    process.kill(Number(program), 'SIGKILL');
+    await waitUntil('the program is terminated', () => !isRunning(Number(program)));
     await waitUntil('its file is gone', () => !existsSync(file));
     await allGone();
   });

@@ -1,8 +1,8 @@
 import { parseEnv } from 'node:util';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { type Fields, PRESETS, urlOf } from '../../../src/database/output/fields.ts';
-import { githubMasks, render, type TextFormat } from '../../../src/database/output/formats.ts';
+import { type Fields, PRESETS } from '../../../src/database/output/fields.ts';
+import { render, type TextFormat } from '../../../src/database/output/formats.ts';
 import { isQuorateError } from '../../../src/core/errors.ts';
 
 /** Text as a password policy of the server could make it, and worse. */
@@ -145,21 +145,4 @@ it('pgpass names a socket also as libpq looks up the one in its default folder',
     '/run/postgresql:5432:app:u:a\\:b\nlocalhost:5432:app:u:a\\:b\n',
   );
   expect(render('pgpass', { username: 'u', password: 'p', target }, {})).toBe('db.example:5432:app:u:p\n');
-});
-
-describe('masks', () => {
-  it('cover every line of every secret that is written', () => {
-    fc.assert(
-      fc.property(text, (password) => {
-        const of = { username: 'u', password, target };
-        const masks = githubMasks([password, urlOf(of, target)])
-          .trimEnd()
-          .split('\n')
-          .map((line) => /^::add-mask::(.*)$/s.exec(line)?.[1] ?? 'no mask')
-          .map((one) => one.replaceAll('%0A', '\n').replaceAll('%0D', '\r').replaceAll('%25', '%'));
-        for (const line of password.split(/[\r\n]+/)) if (line.trim() !== '') expect(masks).toContain(line);
-        expect(masks).toContain(urlOf(of, target));
-      }),
-    );
-  });
 });

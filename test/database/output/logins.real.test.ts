@@ -3,13 +3,14 @@ import { execFileSync } from 'node:child_process';
 import { copyFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { makeJobFolder } from '../../../src/database/exec/job-files.ts';
-import { jobEnvironment, refuseHomeOptions } from '../../../src/database/exec/environment.ts';
+import { makeJobFolder } from '../../../src/database/output/job-files.ts';
+import { refuseHomeOptions } from '../../../src/database/output/environment.ts';
 import { type Fields, PRESETS, variablesOf } from '../../../src/database/output/fields.ts';
 import { render } from '../../../src/database/output/formats.ts';
 import { temporaryFolder } from '../../support/cluster.ts';
 import { silentPort } from '../../support/database-proxy.ts';
 import { codeOf } from '../../support/errors.ts';
+import { jobEnvironment } from '../../support/job-environment.ts';
 import { sharedMariadb } from '../../support/mariadb.ts';
 import { sharedPostgres } from '../../support/postgres.ts';
 
@@ -33,7 +34,8 @@ async function asJob(
 ): Promise<string> {
   const folder = await makeJobFolder({});
   try {
-    return ask(jobEnvironment(rivals, await folder.write(kind, fields)));
+    await folder.write(kind, fields);
+    return ask(jobEnvironment(rivals, folder.variables(kind, fields)));
   } finally {
     await folder.remove();
   }

@@ -4,12 +4,13 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { ExecReceipt } from '../../../src/exec/receipt.ts';
+import type { ExecReceipt } from '../../../src/credentials/receipt.ts';
 import { callPeer } from '../../support/cluster.ts';
 import { startCuttingProxy } from '../../support/cutting-proxy.ts';
 import { sharedHandMade } from '../../support/hand-made.ts';
 import { at } from '../../support/http.ts';
 import { makeIssuer } from '../../support/issuer.ts';
+import { isRunning } from '../../support/processes.ts';
 import { errorCode, quorate, startQuorate } from '../../support/quorate.ts';
 import { SERVER } from '../../support/server.ts';
 import { waitUntil } from '../../support/wait.ts';
@@ -171,7 +172,7 @@ describe(`exec on ${SERVER}`, () => {
     expect(existsSync(file('key').trim())).toBe(true);
     running.child.kill('SIGKILL');
     await waitUntil('nothing is left', () => ![file('key'), file('socket')].some((path) => existsSync(path.trim())));
-    process.kill(Number(file('pid')));
+    await waitUntil('the program is terminated', () => !isRunning(Number(file('pid'))));
   });
 
   it('reads .env files whose values refer to secrets', async () => {
@@ -275,7 +276,8 @@ describe(`exec on ${SERVER}`, () => {
     const env = environment(String(at(made.body, 'auth', 'client_token')));
     const { status, receipt } = await receiptOf(['--cert', 'web,common-name=app.internal'], 'true', env);
     expect(status).toBe(0);
-    expect(receipt.credentials[0]).toMatchObject({ certificates: [{ revoked: 'not-allowed' }] });
+    expect(receipt.credentials[0]).toMatchObject({ certificates: [{ revoked: 'not-allowed' }], proved: false });
+    expect(receipt.proved).toBe(false);
   });
 
   it('needs no more than to read the secret, and keeps its own login to itself', async () => {

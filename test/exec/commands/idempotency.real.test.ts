@@ -85,10 +85,9 @@ describe('exec with an idempotency key', () => {
   it('gives a repeated job what the killed one had, and ends that', async () => {
     const { start, run, folder } = shared();
     const words = [...WORDS, '--idempotency-key', 'job-1', '--', 'sh', '-c'];
-    const killed = start([...words, script('first', 'echo $$ > pid; touch ready; exec sleep 300')]);
+    const killed = start([...words, script('first', 'touch ready; exec sleep 300')]);
     await waitUntil('the program runs', () => existsSync(join(folder, 'ready')));
     killed.child.kill('SIGKILL');
-    process.kill(Number(readFileSync(join(folder, 'pid'), 'utf8')));
     const again = await run([...words, script('second', 'exit 6')]);
     expect(again.status, again.stderr).toBe(6);
     expect(got('second')).toEqual(got('first'));

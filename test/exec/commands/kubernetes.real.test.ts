@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { ExecReceipt } from '../../../src/exec/receipt.ts';
+import type { ExecReceipt } from '../../../src/credentials/receipt.ts';
 import { logInFrom, sharedBench } from '../../support/access.ts';
 import { unsealPeer } from '../../support/cluster.ts';
 import { startCuttingProxy } from '../../support/cutting-proxy.ts';

@@ -21,12 +21,10 @@ import {
 } from '../shares/wallet.ts';
 import type { Node } from '../../shares/ports.ts';
 import type { Signer } from '../../shares/signing.ts';
-import { nextPause } from '../../../core/pause.ts';
+import { retry } from '../../../core/retry.ts';
 import { givenOptions, nodeWallet } from '../shares/given-wallet.ts';
 
 const WAIT_SECONDS = 300;
-const FIRST_PAUSE = 500;
-const LONGEST_PAUSE = 15_000;
 
 /** `quorate node boot WALLET`: waits, logs in, fetches, checks, acknowledges, and hands this node's shares over. */
 export const command = defineCommand({
@@ -196,24 +194,17 @@ async function notInitialised(
 }
 
 /** Tries again while the server is sealed, not ready or away, until the deadline. */
-async function patiently<T>(context: Context, deadline: number, attempt: () => Promise<T>): Promise<T> {
-  let longest = FIRST_PAUSE;
-  let told = '';
-  for (;;) {
-    try {
-      return await attempt();
-    } catch (error) {
-      const pause = nextPause(longest, deadline - Date.now());
-      if (!mayPass(error) || pause === undefined) throw error;
-      if (error.message !== told) context.output.say(`${error.message}; waiting`);
-      told = error.message;
-      const { setTimeout } = await import('node:timers/promises');
-      await setTimeout(pause, undefined, { signal: context.signal }).catch(() => {
-        throw new QuorateError('cancelled', 'cancelled while waiting for the server');
-      });
-      longest = Math.min(2 * longest, LONGEST_PAUSE);
-    }
-  }
+function patiently<T>(context: Context, deadline: number, attempt: () => Promise<T>): Promise<T> {
+  return retry(attempt, {
+    timeoutMs: deadline - Date.now(),
+    firstDelayMs: 500,
+    maxDelayMs: 15_000,
+    retryError: mayPass,
+    onError: ({ message }) => {
+      context.output.say(`${message}; waiting`);
+    },
+    signal: context.signal,
+  });
 }
 
 function mayPass(error: unknown): error is QuorateError {

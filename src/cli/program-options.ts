@@ -1,0 +1,20 @@
+/** The options that `exec` and `db exec` declare alike. `runProgram` reads them. */
+export const programOptions = {
+  'drain': {
+    value: 'TIME',
+    description:
+      'how long before an expiry to act (default: a quarter of the TTL and at most 30s to terminate, two fifths to replace)',
+  },
+  'watch-interval': {
+    value: 'TIME',
+    description: 'how often to check for changed secrets and revoked credentials (default: 30s)',
+  },
+  'token-ttl': {
+    value: 'TIME',
+    description: 'how long a lease or token stays valid if this machine crashes (default: 3m)',
+  },
+  'revoke-timeout': { value: 'TIME', description: 'how long to keep trying to revoke (default: 1m)' },
+  'receipt': { value: 'FILE', description: 'write a JSON report of the run to this new file' },
+  'mask': { description: "have GitHub Actions mask the secrets in the job's log" },
+  'keep-token': { description: "leave quorate's own Vault token in the program's environment" },
+} as const;

@@ -1,0 +1,152 @@
+import { resolve } from 'node:path';
+import { defined } from '../core/defined.ts';
+import { durationOption } from '../core/duration.ts';
+import { QuorateError, rethrowBug } from '../core/errors.ts';
+import { fileSink } from '../core/files/sink.ts';
+import { exitStatus } from '../core/programs/job.ts';
+import { inheritedDescriptors } from '../core/programs/program-environment.ts';
+import { Secret } from '../core/secret.ts';
+import type { Provider } from '../credentials/credential.ts';
+import { buildEnvironment } from '../credentials/environment.ts';
+import { JobLogin } from '../credentials/login.ts';
+import { PrivateFolder } from '../credentials/private-folder.ts';
+import type { ProviderContext } from '../credentials/provider-context.ts';
+import { type RunRequest, type RunResult, runWithCredentials } from '../credentials/runner.ts';
+import type { ReplacementPolicy } from '../credentials/slot.ts';
+import type { ClusterChoice } from './connect-cluster.ts';
+import type { Context } from './context.ts';
+
+/** The options that the commands which run a program have in common. */
+export interface ProgramOptions extends ClusterChoice {
+  readonly 'drain'?: string;
+  readonly 'token-ttl'?: string;
+  readonly 'revoke-timeout'?: string;
+  readonly 'watch-interval'?: string;
+  readonly 'idempotency-key'?: string;
+  readonly 'receipt'?: string;
+  readonly 'mask'?: boolean;
+  readonly 'keep-token'?: boolean;
+  readonly 'pristine'?: boolean;
+}
+
+/** The context of providers that a command creates. */
+export interface ProgramContext extends ProviderContext {
+  /** Aborted when the run is cancelled or over. */
+  readonly signal: AbortSignal;
+  /** Registers work for the time after all credentials are revoked. */
+  readonly atEnd: (work: () => Promise<void>) => void;
+}
+
+interface ProgramRequest extends Pick<ReplacementPolicy, 'onExpiry' | 'reloadSignal'> {
+  readonly command: readonly string[];
+  /** Called after the login. */
+  readonly providers: readonly ((context: ProgramContext) => Provider | Promise<Provider>)[];
+  /** Variables that hold no credential. */
+  readonly plain?: ReadonlyMap<string, string>;
+  readonly receipt?: (result: RunResult) => object;
+  /** As in `JobRequest`. */
+  readonly capture?: number;
+  /** Runs after the program has exited, with its environment. */
+  readonly afterExit?: (
+    ...run: [...Parameters<NonNullable<RunRequest['afterExit']>>, Record<string, string>]
+  ) => Promise<void>;
+}
+
+/** quorate's own failure, as env(1) has it. */
+const EXEC_FAILED = 125;
+
+/** GitHub's runner sends SIGINT, then SIGTERM after 7.5 s, and kills the step after 10 s. */
+const GITHUB_KILL_AFTER_MS = 4_000;
+
+/**
+ * Logs in, runs a program with credentials, revokes them, and writes the receipt.
+ * @returns the program's exit status, or 125 if a revocation was not confirmed.
+ * @throws QuorateError `usage`; as the login and `runWithCredentials`.
+ */
+export async function runProgram(context: Context, options: ProgramOptions, request: ProgramRequest): Promise<number> {
+  const { command, plain, capture, afterExit } = request;
+  const { warn, say } = context.output;
+  const durationMs = (name: 'drain' | 'token-ttl' | 'revoke-timeout' | 'watch-interval'): number | undefined =>
+    options[name] === undefined ? undefined : durationOption(name, options[name], '30s or 2m', 1) * 1000;
+  const policy = {
+    onExpiry: request.onExpiry,
+    reloadSignal: request.reloadSignal,
+    drainMs: durationMs('drain'),
+    checkIntervalMs: durationMs('watch-interval') ?? 30_000,
+  };
+  const [tokenTtlMs, revokeTimeoutMs = 60_000] = [durationMs('token-ttl'), durationMs('revoke-timeout')];
+  if (command.length === 0) throw new QuorateError('usage', 'no program to run was given after --');
+
+  const sink = options.receipt === undefined ? undefined : await fileSink(resolve(context.cwd, options.receipt));
+  const cancelling = new AbortController();
+  const cleanUps: (() => Promise<void>)[] = [];
+  let hasReceipt = false;
+  try {
+    const login = await openLogin(context, options);
+    cleanUps.push(() => login.close());
+    let folder: Promise<PrivateFolder> | undefined;
+    cleanUps.push(async () => (await folder?.catch(() => undefined))?.remove());
+    const run: ProgramContext = {
+      login,
+      folder: () => (folder ??= PrivateFolder.make(context.env)),
+      idempotencyKey: options['idempotency-key'],
+      tokenTtlMs,
+      revokeTimeoutMs,
+      warn,
+      say,
+      signal: cancelling.signal,
+      atEnd: (work) => cleanUps.push(work),
+    };
+    const providers = await Promise.all(request.providers.map(async (create) => create(run)));
+    const mask = options.mask === true ? (await import('./mask-secrets.ts')).createMasker(context) : undefined;
+    if (context.signal.aborted) cancelling.abort();
+    let env: Record<string, string> = {};
+    const result = await runWithCredentials({
+      providers,
+      policy,
+      async prepare(credentials) {
+        // The variables that quorate logs in with are known only after the login.
+        const callers = await context.programEnvironment(options['keep-token'] === true);
+        env = buildEnvironment(
+          options.pristine === true ? { PATH: callers['PATH'] ?? '' } : callers,
+          credentials,
+          plain,
+        );
+        const input = credentials.find((credential) => credential.input !== undefined)?.input;
+        const descriptors = inheritedDescriptors(context.env, options.login);
+        const job = { command, env, cwd: context.cwd, descriptors, isGroup: true, ...defined({ input, capture }) };
+        return () => context.startJob(job);
+      },
+      mask: async (secrets) => mask?.(secrets),
+      afterExit: afterExit && ((job, end) => afterExit(job, end, env)),
+      takeSignals: context.takeSignals,
+      cancelling,
+      killAfterMs: context.env['GITHUB_ACTIONS'] === 'true' ? GITHUB_KILL_AFTER_MS : undefined,
+      warn,
+      say,
+    });
+    const failed = result.reports.flatMap(({ revocations }) => revocations.filter(({ state }) => state === 'failed'));
+    for (const line of failed.flatMap(({ left }) => left)) warn(line);
+    hasReceipt = true;
+    await sink
+      ?.write(Secret.fromText(`${JSON.stringify(request.receipt?.(result), null, 2)}\n`))
+      .catch((error: unknown) => {
+        rethrowBug(error);
+        // The program's result and the revocations stand.
+        warn(`the receipt could not be written: ${error.message}`);
+      });
+    return failed.length === 0 ? exitStatus(result.program) : EXEC_FAILED;
+  } finally {
+    cancelling.abort();
+    for (const cleanUp of cleanUps.toReversed()) await cleanUp();
+    await sink?.end(!hasReceipt);
+  }
+}
+
+/** All logins of a run share the cluster's connections, and `JobLogin` revokes them. */
+async function openLogin(context: Context, choice: ClusterChoice): Promise<JobLogin> {
+  const { peers, auth } = await context.cluster(choice);
+  const logIn = (signal?: AbortSignal): ReturnType<Context['atLeader']> =>
+    context.atLeader(peers, (peer) => context.login(peer, auth, { unchecked: true, lasting: true, signal }), signal);
+  return new JobLogin(await logIn(), logIn, context.output.warn);
+}

@@ -1,0 +1,143 @@
+import { spawn } from 'node:child_process';
+import { closeSync, openSync, readdirSync, readFileSync } from 'node:fs';
+
+/** The fields of `/proc/PID/stat` that identify a process and its relatives. */
+interface ProcessEntry {
+  readonly pid: number;
+  readonly parent: number;
+  readonly group: number;
+  readonly session: number;
+  /** The foreground process group of its terminal. */
+  readonly foreground: number;
+  /** With the PID, unique since boot. */
+  readonly startTime: string;
+}
+
+/** Returns undefined for a process that has exited, even if its parent has not collected it. */
+function readProcess(pid: number | 'self'): ProcessEntry | undefined {
+  try {
+    const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
+    // The name in parentheses may contain anything.
+    const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
+    const [parent = 0, group = 0, session = 0, , foreground = 0] = fields.slice(1, 6).map(Number);
+    if (fields[0] === 'Z') return undefined;
+    return { pid: Number.parseInt(stat, 10), parent, group, session, foreground, startTime: fields[19] ?? '' };
+  } catch {
+    return undefined;
+  }
+}
+
+/** Returns undefined on a system without `/proc`. */
+function listProcesses(): readonly ProcessEntry[] | undefined {
+  if (readProcess('self')?.pid !== process.pid) return undefined;
+  return readdirSync('/proc').flatMap((name) => (/^\d+$/.test(name) ? (readProcess(Number(name)) ?? []) : []));
+}
+
+/** Whether this process is in its terminal's foreground, so that Ctrl-C reaches its children directly. */
+export function isForeground(): boolean {
+  const self = readProcess('self');
+  return self !== undefined && self.group === self.foreground;
+}
+
+export function hasControllingTerminal(): boolean {
+  try {
+    closeSync(openSync('/dev/tty', 'r'));
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+function sendSignal(target: number, signal: NodeJS.Signals | 0): boolean {
+  try {
+    return process.kill(target, signal);
+  } catch {
+    // It has exited, or belongs to another user.
+    return false;
+  }
+}
+
+/**
+ * A program and the processes that it started, except daemons that started their own session.
+ *
+ * Without a terminal the program leads a new session. With one it has to stay in quorate's process group, because Node can
+ * create a group only together with a session, which would cut it off from `/dev/tty`, Ctrl-C and Ctrl-Z. Its processes are
+ * then found by their ancestry.
+ */
+export class ProcessGroup {
+  readonly #leader: number;
+  readonly #isSession: boolean;
+  readonly #isLeaderRunning: () => boolean;
+  /** Start times by PID. A process stays a member after its parent has exited. */
+  #known = new Map<number, string>();
+
+  constructor(leader: number, isSession: boolean, isLeaderRunning: () => boolean) {
+    this.#leader = leader;
+    this.#isSession = isSession;
+    this.#isLeaderRunning = isLeaderRunning;
+  }
+
+  /** Sends the signal to each member once. */
+  signal(signal: NodeJS.Signals): void {
+    const members = this.#members();
+    // One call for the whole group also reaches a process that is being forked.
+    if (this.#isSession) sendSignal(-this.#leader, signal);
+    else if (members === undefined && this.#isLeaderRunning()) sendSignal(this.#leader, signal);
+    for (const { pid, group } of members ?? []) if (!this.#isSession || group !== this.#leader) sendSignal(pid, signal);
+  }
+
+  /** @param thorough whether to search for members outside the leader's process group, which takes some milliseconds. */
+  isRunning(thorough = true): boolean {
+    const hasGroup = this.#isSession && sendSignal(-this.#leader, 0);
+    if (this.#isSession && !hasGroup && !thorough) return false;
+    const members = this.#members();
+    return members === undefined ? hasGroup || this.#isLeaderRunning() : members.length > 0;
+  }
+
+  #members(): readonly ProcessEntry[] | undefined {
+    const all = listProcesses();
+    if (all === undefined) return undefined;
+    if (this.#isSession) return all.filter(({ session }) => session === this.#leader);
+    const self = readProcess('self');
+    const inSession = all.filter(({ session }) => session === self?.session);
+    const pids = new Set(inSession.map(({ pid }) => pid));
+    const members = new Set(
+      inSession.filter(
+        ({ pid, parent, group, startTime }) =>
+          this.#known.get(pid) === startTime ||
+          (pid === this.#leader && this.#isLeaderRunning()) ||
+          // An orphan in a group that the shell created for quorate. The rest of a pipeline has the shell as its parent.
+          (group === process.pid && pid !== process.pid && !pids.has(parent)),
+      ),
+    );
+    const children = Map.groupBy(inSession, ({ parent }) => parent);
+    for (const { pid } of members) for (const child of children.get(pid) ?? []) members.add(child);
+    this.#known = new Map([...members].map(({ pid, startTime }) => [pid, startTime]));
+    return [...members];
+  }
+
+  /**
+   * Starts a process that terminates the program if quorate is killed, because its credentials are then no longer renewed.
+   * @returns a function that dismisses it.
+   */
+  guard(): () => void {
+    const target = this.#isSession ? -this.#leader : this.#leader;
+    const guard = spawn('/bin/sh', ['-c', GUARD, String(target)], {
+      stdio: ['pipe', 'ignore', 'inherit'],
+      detached: true,
+      env: {},
+    });
+    guard.on('error', () => undefined);
+    guard.stdin.on('error', () => undefined);
+    guard.unref();
+    return () => {
+      guard.kill('SIGKILL');
+      guard.stdin.destroy();
+    };
+  }
+}
+
+/** Standard input closes when quorate dies. */
+const GUARD = `trap '' PIPE; read -r _; kill -s TERM -- "$0" 2>/dev/null || exit
+echo 'warning  quorate was killed: terminating its program' >&2; exec 2>&-
+for _ in 1 2 3 4 5 6 7 8 9 10; do sleep 1; kill -s 0 -- "$0" || exit; done; kill -s KILL -- "$0"`;

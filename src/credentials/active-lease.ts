@@ -1,0 +1,195 @@
+import { showDuration } from '../core/duration.ts';
+import { isQuorateError } from '../core/errors.ts';
+import type { CallOptions } from '../vault/peer.ts';
+import { type Renewal, renewSelf } from '../vault/tokens.ts';
+import { discardToken, type LeaseToken } from './child-token.ts';
+import type { CredentialState, JobCredential, Lifetime, Revocation } from './credential.ts';
+import type { IdempotencyKey } from './idempotency.ts';
+import { type ExplainRenewal, type Lease, lookUpLease, renewLease } from './lease.ts';
+import type { LeaseSource } from './leased-secret.ts';
+import type { RenewedLogin } from './login.ts';
+import type { ProviderContext } from './provider-context.ts';
+import { Renewer } from './renewer.ts';
+import { awaitLeaseRevoked, describeRevocation, type Revoked, revokeLease, type Unrevoked } from './revoke.ts';
+
+/** Describes an engine's secrets for `leaseIssuer`. */
+export interface LeaseEngine<T extends { readonly lease: Lease }> extends LeaseSource<T> {
+  /** The role or path, for messages. */
+  readonly name: string;
+  readonly key: IdempotencyKey | undefined;
+  /** The token role that quorate's setup creates for this secret. */
+  readonly tokenRole?: string;
+  /** True if the secret may have no lease, so that a token that cannot revoke one may request it. */
+  readonly isLeaseOptional?: boolean;
+  readonly explainRenewal?: ExplainRenewal;
+  readonly isRefusal?: (message: string) => boolean;
+}
+
+type LeaseDelivery = Omit<JobCredential, 'lifetime' | 'check' | 'revoke'>;
+
+/** A server shortens a lease to its token's TTL, in whole seconds. */
+export const ROUNDING_MS = 2_000;
+const RECHECK_TIMEOUT_MS = 5_000;
+
+/** A leased secret that is renewed together with its token and its login. */
+export class ActiveLease<T extends { readonly lease: Lease }> implements Lifetime {
+  readonly secret: T;
+  readonly token: LeaseToken;
+  readonly ttlMs: number;
+  /** RFC 3339. */
+  readonly issued = new Date().toISOString();
+  readonly #engine: LeaseEngine<T>;
+  readonly #context: ProviderContext;
+  readonly #login: RenewedLogin;
+  readonly #leaseRenewer: Renewer;
+  readonly #tokenRenewer: Renewer;
+
+  /** Takes ownership of `token` and `login`. */
+  constructor(engine: LeaseEngine<T>, context: ProviderContext, secret: T, token: LeaseToken, login: RenewedLogin) {
+    this.secret = secret;
+    this.token = token;
+    this.#engine = engine;
+    this.#context = context;
+    this.#login = login;
+    const { lease } = secret;
+    const never = { firstDelayMs: Infinity };
+    this.#tokenRenewer = new Renewer({
+      subject: `the token for ${engine.name}`,
+      expiresAt: Date.now() + token.ttlMs,
+      ...(token.renewable ? {} : never),
+      renew: (options) => renewSelf(token.session, token.ttlMs, options),
+      warn: context.warn,
+    });
+    this.#leaseRenewer = new Renewer({
+      subject: `the lease of ${engine.name}`,
+      expiresAt: lease.id === '' ? Infinity : lease.expires,
+      ...(lease.renewable && token.renewalObstacle === undefined ? {} : never),
+      renew: (options) => this.#renewLease(options),
+      warn: context.warn,
+    });
+    this.ttlMs = this.expiresAt - Date.now();
+  }
+
+  get expiresAt(): number {
+    return Math.min(this.#leaseRenewer.expiresAt, this.#tokenRenewer.expiresAt, this.#login.expiresAt);
+  }
+
+  get renewals(): number {
+    return this.#leaseRenewer.renewals;
+  }
+
+  readonly renew = async (): Promise<void> => {
+    await Promise.all([this.#leaseRenewer.renew(), this.#tokenRenewer.renew()]);
+  };
+
+  /** Warns if the secret is already known to expire at a fixed time. */
+  warnOfExpiry(): void {
+    const { lease } = this.secret;
+    const obstacle = this.token.renewalObstacle ?? (lease.renewable ? undefined : 'its role does not allow renewal');
+    const loginExpiry = this.#login.expiresAt;
+    const [expiresAt, reason] =
+      obstacle === undefined || loginExpiry < lease.expires + ROUNDING_MS
+        ? [loginExpiry, 'the login expires then and cannot be renewed']
+        : [lease.expires, obstacle];
+    if (expiresAt === Infinity) return;
+    this.#context.warn(`the credential ends in ${showDuration((expiresAt - Date.now()) / 1000)}: ${reason}`);
+  }
+
+  /** Completes the credential that `describe` returns, and revokes the lease if that fails. */
+  async provide(
+    describe: () => LeaseDelivery | Promise<LeaseDelivery>,
+    revoke: JobCredential['revoke'],
+  ): Promise<JobCredential> {
+    try {
+      return { ...(await describe()), lifetime: this, check: (signal) => this.#check(signal), revoke };
+    } catch (error) {
+      const { state, left } = await revoke({ isLast: false });
+      if (state === 'failed') for (const line of left) this.#context.warn(line);
+      throw error;
+    }
+  }
+
+  /** Detects a revocation by an operator, or the end of a parent token. */
+  async #check(signal: AbortSignal): Promise<CredentialState> {
+    // Such a token may not look up leases, or would spend its uses on it.
+    if (this.token.renewalObstacle !== undefined) return 'current';
+    const state = await lookUpLease(this.#context.login.session, this.secret.lease.id, { signal });
+    return state === undefined || state.ttl < 0 ? 'revoked' : 'current';
+  }
+
+  stopRenewing(): void {
+    this.#leaseRenewer.stop();
+    this.#tokenRenewer.stop();
+  }
+
+  /** Revokes the lease, by its token if the policies allow nothing else. Throws only bugs. */
+  async revokeLease(): Promise<Revoked | Unrevoked> {
+    this.stopRenewing();
+    const { login, revokeTimeoutMs: timeoutMs, warn } = this.#context;
+    const { id } = this.secret.lease;
+    const outcome = await revokeLease([this.token.session, login.session], id, {
+      timeoutMs,
+      isRefusal: this.#engine.isRefusal,
+      onError: ({ message }) => {
+        warn(`not revoked yet: ${message}`);
+      },
+    });
+    if ('at' in outcome || outcome.why !== 'denied' || (await this.token.revoke?.()) !== true) return outcome;
+    return awaitLeaseRevoked(login.session, id, timeoutMs);
+  }
+
+  /**
+   * Revokes the lease's token, and releases the login.
+   * @param clearsKey whether to destroy the idempotency key's entry too.
+   * @returns `kept` if the lease belonged to the login itself.
+   */
+  async release(clearsKey: boolean): Promise<'gone' | 'kept' | 'unknown'> {
+    this.stopRenewing();
+    const [isGone] = await Promise.all([discardToken(this.token), clearsKey ? this.#engine.key?.clear() : undefined]);
+    await this.#login.release();
+    return this.token.revoke === undefined ? 'kept' : isGone ? 'gone' : 'unknown';
+  }
+
+  /** Adds a second attempt at the end of the run to a failed revocation. @param revoked describes its success. */
+  withRecheck(revocation: Revocation, revoked: (outcome: Revoked) => Revocation): Revocation {
+    const [{ session }, { id }] = [this.#context.login, this.secret.lease];
+    const recheck = async (): Promise<Revocation> => {
+      const outcome = await revokeLease([session], id, { timeoutMs: RECHECK_TIMEOUT_MS });
+      return 'at' in outcome ? revoked(outcome) : revocation;
+    };
+    return { ...revocation, recheck };
+  }
+
+  /**
+   * Revokes the lease and its token, for an engine whose secret has no further check.
+   * @param outlivesLease true if the backend accepts the secret until it expires, whatever happens to the lease.
+   */
+  async revoke(isLast: boolean, subject: string, facts: object, outlivesLease: boolean): Promise<Revocation> {
+    const outcome = await this.revokeLease();
+    await this.release(isLast && 'at' in outcome);
+    const { lease } = this.secret;
+    const expiresAt = outlivesLease ? lease.expires : Math.max(lease.expires, this.#leaseRenewer.expiresAt);
+    const credential = { subject, facts: { lease: lease.id, ...facts }, expiresAt };
+    const revoked = (): Revocation => {
+      const result = !outlivesLease || (expiresAt < Date.now() ? 'expired' : 'expires');
+      return describeRevocation(credential, { result });
+    };
+    return 'at' in outcome ? revoked() : this.withRecheck(describeRevocation(credential, outcome), revoked);
+  }
+
+  async #renewLease(options: CallOptions): Promise<Renewal> {
+    const { id, ttl } = this.secret.lease;
+    try {
+      const { lease, capped } = await renewLease(this.token.session, id, ttl, options, this.#engine.explainRenewal);
+      return { ttlMs: lease.ttl * 1000, isFinal: capped || !lease.renewable };
+    } catch (error) {
+      if (isQuorateError(error, 'lease-unknown')) return { ttlMs: 0, isFinal: true };
+      if (isQuorateError(error, 'lease-limit')) {
+        return { ttlMs: this.#leaseRenewer.expiresAt - Date.now(), isFinal: true };
+      }
+      // The token may have ended, and the lease with it.
+      if (isQuorateError(error, 'denied')) await Promise.all([this.#tokenRenewer.renew(), this.#login.renewer.renew()]);
+      throw error;
+    }
+  }
+}

@@ -1,0 +1,242 @@
+import { isQuorateError, QuorateError } from '../core/errors.ts';
+import { Secret } from '../core/secret.ts';
+import type { CallOptions, Reply } from '../vault/peer.ts';
+import { isUnknownToken, refusal } from '../vault/refusal.ts';
+import { partOf, payloadOf } from '../vault/responses.ts';
+import {
+  isRootToken,
+  isTokenSubstituted,
+  lookUpSelf,
+  requestSelf,
+  type TokenSession,
+  tryRevokeSelf,
+} from '../vault/tokens.ts';
+import type { JobLogin, RenewedLogin } from './login.ts';
+
+/** The token that owns a lease. When the token ends, in any way, the server revokes the lease. */
+export interface LeaseToken {
+  readonly session: TokenSession;
+  /** Present for a child token, which an idempotency key stores. */
+  readonly secret?: Secret;
+  /** The TTL after creation and after each renewal; Infinity for a login, which has its own renewal. */
+  readonly ttlMs: number;
+  readonly renewable: boolean;
+  /** The reason why the token cannot renew leases, if it cannot. */
+  readonly renewalObstacle?: string | undefined;
+  /** Present if the token exists for this lease alone. Resolves to whether the token is gone. Throws only bugs. */
+  readonly revoke?: () => Promise<boolean>;
+  /** Wipes the token. It stays valid. */
+  close(): Promise<void>;
+}
+
+/** The default maximum TTL of a token. The server shortens it to its own limit. */
+export const MAX_TOKEN_TTL_MS = 32 * 24 * 3_600_000;
+
+export interface ChildRequest {
+  /** A token role to try first, whose policy has the same name. */
+  readonly tokenRole: string | undefined;
+  readonly ttlMs: number;
+}
+
+/** Wraps a child token, and takes ownership of `secret`. */
+export function openChildToken(parent: TokenSession, secret: Secret, ttlMs: number, accessor?: string): LeaseToken {
+  const session = parent.withToken(secret);
+  let isRevoked = false;
+  return {
+    session,
+    secret,
+    ttlMs,
+    renewable: true,
+    revoke: async () => (isRevoked ||= await tryRevokeSelf(session, accessor)),
+    close() {
+      session.close();
+      secret.wipe();
+      return Promise.resolve();
+    },
+  };
+}
+
+/** `forbidden`: the parent may not create this token. `substituted`: an agent replaces every token with its own. */
+type NoChild = 'forbidden' | 'substituted';
+
+/** A token whose reply is lost owns nothing and expires, so the request may be repeated. */
+async function requestChild(
+  parent: TokenSession,
+  { tokenRole, ttlMs }: ChildRequest,
+  options: CallOptions,
+): Promise<LeaseToken | NoChild> {
+  const path = tokenRole === undefined ? 'auth/token/create' : `auth/token/create/${tokenRole}`;
+  // Without a role the child inherits the parent's policies, including `default`, by which it renews itself.
+  const policies = tokenRole === undefined ? {} : { no_default_policy: true, policies: [tokenRole] };
+  const body = { ttl: `${Math.ceil(ttlMs / 1000)}s`, renewable: true, display_name: 'quorate-db', ...policies };
+  const reply = await parent.request('POST', path, body, { ...options, repeatable: true });
+  if (isForbidden(reply)) return 'forbidden';
+  if (reply.status !== 200) throw refusal('the server', `POST ${path}`, reply);
+  const { client_token: text, lease_duration: seconds = 0, accessor } = partOf(reply, 'auth');
+  if (typeof text !== 'string') throw new QuorateError('server-response', `${path} answered without a token`);
+  const child = openChildToken(parent, Secret.fromText(text), Number(seconds) * 1000, String(accessor));
+  try {
+    if (!isTokenSubstituted(await requestSelf(child.session, options), String(accessor))) return child;
+  } catch (error) {
+    await discardToken(child);
+    throw error;
+  }
+  await child.close();
+  // The token is wiped and owns nothing, so it may just expire if the policy does not allow this.
+  await parent.request('POST', 'auth/token/revoke-accessor', { accessor }, { ...options, repeatable: true });
+  return 'substituted';
+}
+
+/** Batch tokens and tokens with a use limit cannot have children (OpenBao 2.7.2, Vault 1.14.0). */
+const isForbidden = (reply: Reply): boolean =>
+  (reply.status === 403 && !isUnknownToken(reply)) ||
+  (reply.status === 400 &&
+    reply.errors.some((line) => /unknown role|batch tokens cannot create|restricted use token cannot/i.test(line)));
+
+/** Revokes a token if it belongs to one lease, and wipes it. @returns whether it is known to be gone. */
+export async function discardToken(token: LeaseToken): Promise<boolean> {
+  const isGone = (await token.revoke?.()) ?? false;
+  await token.close();
+  return isGone;
+}
+
+/**
+ * Creates a child token, by the token role or with the parent's policies.
+ * @throws QuorateError `denied`, `server-error`, `sealed`; `usage` for a root token or behind a forcing agent.
+ */
+export async function createChildToken(
+  parent: TokenSession,
+  request: ChildRequest,
+  options: CallOptions,
+): Promise<LeaseToken> {
+  let child = await requestChild(parent, request, options);
+  if (child === 'forbidden') {
+    if (isRootToken(await lookUpSelf(parent, options))) {
+      throw new QuorateError('usage', 'a root token would create a child token with root privileges', {
+        hint: 'Log in with a role that may read the credentials, such as those that quorate db setup creates.',
+      });
+    }
+    child = await requestChild(parent, { ...request, tokenRole: undefined }, options);
+  }
+  if (child === 'substituted') throw tokenSubstituted('an idempotency key');
+  if (child !== 'forbidden') return child;
+  throw new QuorateError('denied', 'this token may not create a child token', {
+    hint: 'Use a service token without a use limit, with: path "auth/token/create" { capabilities = ["update"] }',
+  });
+}
+
+export function tokenSubstituted(feature: string): QuorateError {
+  return new QuorateError(
+    'usage',
+    `${feature} needs a separate token, but an agent replaces every token with its own`,
+    {
+      hint: 'Set use_auto_auth_token = true instead of "force" in the configuration of the agent or proxy.',
+    },
+  );
+}
+
+interface SelectRequest extends ChildRequest {
+  readonly login: RenewedLogin;
+  readonly jobLogin: JobLogin;
+}
+
+/** The requests for the credential, its target and its revocation. */
+const MIN_TOKEN_USES = 6;
+
+/**
+ * Selects the best token that the login's policies allow: a child token; else the login itself, if it may revoke leases;
+ * else a second login.
+ * @returns undefined if no token could revoke the lease. @throws QuorateError `denied`; as the requests.
+ */
+export async function selectLeaseToken(request: SelectRequest, options: CallOptions): Promise<LeaseToken | undefined> {
+  const { login, jobLogin, tokenRole, ttlMs } = request;
+  const explainDenial = (error: unknown): never => {
+    // A token that quorate has just created has neither expired nor been revoked.
+    throw isQuorateError(error, 'denied') && login.own ? boundElsewhere() : error;
+  };
+  let child =
+    tokenRole === undefined ? 'forbidden' : await requestChild(login.session, request, options).catch(explainDenial);
+  if (typeof child !== 'string') return child;
+
+  const { may, uses, isBatch, isRoot, finalExpiry } = await inspectToken(login.session, options);
+  // A renewal would be refused, or would consume one of the token's uses.
+  if (finalExpiry !== undefined) login.renewer.stop(finalExpiry);
+  let renewalObstacle = may('sys/leases/renew') ? undefined : 'the login may not renew it (sys/leases/renew)';
+  if (uses > 0) renewalObstacle = "the login's token has a limited number of uses (token_num_uses)";
+
+  if (child === 'forbidden' && uses === 0 && !isBatch && !isRoot && may('auth/token/create')) {
+    const renewable = may('auth/token/renew-self');
+    const plain = { tokenRole: undefined, ttlMs: renewable ? ttlMs : MAX_TOKEN_TTL_MS };
+    child = await requestChild(login.session, plain, options);
+    if (typeof child !== 'string') return { ...child, renewable, renewalObstacle };
+  }
+  if (may('sys/leases/revoke')) {
+    if (uses > 0 && uses < MIN_TOKEN_USES) throw tooFewUses(uses);
+    return { ...loginAsLeaseToken(login.session), renewalObstacle };
+  }
+  if (!login.own || isBatch || child === 'substituted') return undefined;
+  const second = await jobLogin.logInAgain(options.signal).catch((error: unknown) => {
+    // A secret ID may be valid for one login only.
+    if (!isQuorateError(error, 'denied')) throw error;
+  });
+  if (second === undefined) return undefined;
+  if (finalExpiry !== undefined) second.renewer.stop(finalExpiry);
+  return {
+    ...loginAsLeaseToken(second.session),
+    renewalObstacle,
+    revoke: () => tryRevokeSelf(second.session, second.accessor),
+    close: () => second.release(),
+  };
+}
+
+export const loginAsLeaseToken = (session: TokenSession): LeaseToken => ({
+  session,
+  ttlMs: Infinity,
+  renewable: false,
+  close: () => Promise.resolve(),
+});
+
+interface TokenAbilities {
+  readonly may: (path: string) => boolean;
+  /** The remaining uses; 0 means no limit. */
+  readonly uses: number;
+  readonly isBatch: boolean;
+  readonly isRoot: boolean;
+  /** Milliseconds since 1970, if the token expires and cannot be renewed. */
+  readonly finalExpiry: number | undefined;
+}
+
+async function inspectToken(session: TokenSession, options: CallOptions): Promise<TokenAbilities> {
+  const paths = ['auth/token/create', 'auth/token/renew-self', 'sys/leases/renew', 'sys/leases/revoke'];
+  const [token, reply] = await Promise.all([
+    lookUpSelf(session, options),
+    session.request('POST', 'sys/capabilities-self', { paths }, { ...options, repeatable: true }),
+  ]);
+  const may = (path: string): boolean => {
+    const capabilities = payloadOf(reply)[path];
+    // A token that may not ask probably lacks the default policy, which allows renew-self.
+    if (reply.status !== 200 || !Array.isArray(capabilities)) return path !== 'auth/token/renew-self';
+    return ['update', 'create', 'root'].some((capability) => capabilities.includes(capability));
+  };
+  const [seconds, uses] = [Number(token['ttl'] ?? 0), Number(token['num_uses'] ?? 0)];
+  const isFinal = seconds > 0 && (token['renewable'] !== true || uses > 0 || !may('auth/token/renew-self'));
+  return {
+    may,
+    uses,
+    isBatch: token['type'] === 'batch',
+    isRoot: isRootToken(token),
+    finalExpiry: isFinal ? Date.now() + seconds * 1000 : undefined,
+  };
+}
+
+function boundElsewhere(): QuorateError {
+  return new QuorateError('denied', 'the login succeeded, but its token is not accepted from this address', {
+    hint: 'token_bound_cidrs of its role allows only other networks: run the command there, or have this network added.',
+  });
+}
+
+function tooFewUses(uses: number): QuorateError {
+  return new QuorateError('denied', `the token of this login can only be used ${uses} more times`, {
+    hint: `quorate needs ${MIN_TOKEN_USES} uses. Set token_num_uses of the login's role to 0 (no limit), or higher.`,
+  });
+}

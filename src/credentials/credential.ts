@@ -1,0 +1,80 @@
+import type { JobEnd } from '../core/programs/job.ts';
+import type { Secret } from '../core/secret.ts';
+
+/** A credential that a program holds while it runs. */
+export interface JobCredential {
+  readonly kind: 'database' | 'kv' | 'certificate' | 'ssh' | 'transit' | 'kubernetes' | 'path';
+  /** The role or path, for messages and receipts. */
+  readonly name: string;
+  /**
+   * Decides how a running program can get the next credential. `variables`: only by a restart. `files`: in place, if the
+   * user asks for that. `refreshed`: always in place.
+   */
+  readonly delivery: 'variables' | 'files' | 'refreshed';
+  readonly variables: ReadonlyMap<string, string>;
+  /** The caller's variables that would override this credential, and that the program therefore does not get. */
+  readonly overriddenBy?: readonly string[];
+  readonly input?: { readonly descriptor: number; readonly text: Secret };
+  /** Values to mask in a CI log. */
+  readonly secrets: readonly string[];
+  readonly lifetime: Lifetime;
+  /** Writes the files that `variables` name, in place of the previous credential's. @throws QuorateError. */
+  readonly install?: () => Promise<void>;
+  /** Asks the server whether the credential is still the current one. @throws QuorateError. */
+  readonly check?: (signal: AbortSignal) => Promise<CredentialState>;
+  /** The time of a scheduled change, which is checked for at once. Milliseconds since 1970. */
+  readonly changesAt?: number | undefined;
+  /** Revokes the credential, verifies that, and wipes it. Called once. Throws only bugs. */
+  revoke(options: RevokeOptions): Promise<Revocation>;
+}
+
+/** `changed`: still valid, but the server has a newer value. `revoked`: no longer valid. */
+export type CredentialState = 'current' | 'changed' | 'revoked';
+
+export interface Lifetime {
+  /** Milliseconds since 1970, or Infinity. Renewals move it. */
+  readonly expiresAt: number;
+  /** The time that remains after issuance or a renewal; Infinity if the credential does not expire. */
+  readonly ttlMs: number;
+  /** Tries to renew now, ahead of the schedule. Throws only bugs. */
+  readonly renew?: () => Promise<void>;
+}
+
+export const NO_EXPIRY: Lifetime = { expiresAt: Infinity, ttlMs: Infinity };
+
+/** Returns the lifetime of a certificate. It counts from now, because servers backdate certificates. */
+export const lifetimeUntil = (expiresAt: number): Lifetime => ({ expiresAt, ttlMs: expiresAt - Date.now() });
+
+export interface RevokeOptions {
+  /** False if the provider has another credential in use. */
+  readonly isLast: boolean;
+  /** Absent if the program never ran, or still runs. */
+  readonly program?: JobEnd | undefined;
+}
+
+export interface Revocation {
+  /**
+   * `proved`: the credential is known to be unusable, or there is nothing to revoke. `expires`: it cannot be revoked,
+   * and stays valid until it expires. `failed`: revocation was attempted and not confirmed.
+   */
+  readonly state: 'proved' | 'expires' | 'failed';
+  /** Members of the receipt. No secrets. */
+  readonly facts: Readonly<Record<string, unknown>>;
+  /** Lines that describe the remaining access and its fix. */
+  readonly left: readonly string[];
+  /** Checks a failed revocation again, when the run ends. Throws only bugs. */
+  readonly recheck?: () => Promise<Revocation>;
+}
+
+export const NOTHING_TO_REVOKE: Revocation = { state: 'proved', facts: {}, left: [] };
+
+export interface IssueOptions {
+  readonly signal: AbortSignal;
+  /** The limit for each request. */
+  readonly timeout?: number;
+  /** The credential to be replaced, which stays in use until then. */
+  readonly previous?: JobCredential;
+}
+
+/** Issues one credential. @throws QuorateError, after revoking anything that it created. */
+export type Provider = (options: IssueOptions) => Promise<JobCredential>;

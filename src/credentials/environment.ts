@@ -1,0 +1,42 @@
+import { QuorateError } from '../core/errors.ts';
+import type { JobCredential } from './credential.ts';
+
+/** Linux's MAX_ARG_STRLEN, which counts the name, the equals sign and a terminating NUL. */
+const MAX_VARIABLE_BYTES = 128 * 1024;
+
+/**
+ * Builds a program's environment. Credentials win over `plain`, which wins over the caller's variables.
+ * @throws QuorateError `usage` if two credentials set one variable; `program-missing` (126) for a value that no variable
+ *   can hold.
+ */
+export function buildEnvironment(
+  callers: Readonly<Record<string, string>>,
+  credentials: readonly Pick<JobCredential, 'name' | 'variables' | 'overriddenBy'>[],
+  plain: ReadonlyMap<string, string> = new Map(),
+): Record<string, string> {
+  const added = new Map<string, string>();
+  for (const credential of credentials) {
+    for (const [name, value] of credential.variables) {
+      if (added.has(name) && added.get(name) !== value) {
+        throw new QuorateError('usage', `${credential.name} and another credential would both set ${name}`, {
+          hint: 'Give one of them other variables, for example with prefix=. See quorate help exec.',
+        });
+      }
+      added.set(name, value);
+    }
+  }
+  const requested = new Map([...plain, ...added]);
+  for (const [name, value] of requested) assertFitsVariable(name, value);
+  const removed = new Set(credentials.flatMap(({ overriddenBy = [] }) => overriddenBy));
+  return Object.fromEntries([...Object.entries(callers).filter(([name]) => !removed.has(name)), ...requested]);
+}
+
+function assertFitsVariable(name: string, value: string): void {
+  const bytes = Buffer.byteLength(`${name}=${value}`) + 1;
+  if (bytes <= MAX_VARIABLE_BYTES && !value.includes('\0')) return;
+  const message =
+    bytes > MAX_VARIABLE_BYTES
+      ? `the variable ${name} would have ${bytes} bytes, and the limit is ${MAX_VARIABLE_BYTES}`
+      : `the value of ${name} contains a NUL byte, which a variable cannot hold`;
+  throw new QuorateError('program-missing', message, { hint: 'Pass it in a file: --kv-file, or as=file.', exit: 126 });
+}

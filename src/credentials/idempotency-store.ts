@@ -1,0 +1,129 @@
+import { createHash } from 'node:crypto';
+import { QuorateError } from '../core/errors.ts';
+import { Secret } from '../core/secret.ts';
+import { refusal } from '../vault/refusal.ts';
+import { type Members, payloadOf } from '../vault/responses.ts';
+import { plain, type PolicyRule, type Resource } from '../vault/setup/resource.ts';
+import { type Asker, readVersioned, replaceVersioned, type VersionedPlace } from '../vault/versioned.ts';
+
+/** Where the records of idempotency keys are, and what encrypts them. The same for all that quorate issues. */
+const STORE = { kv: 'quorate-db', transit: 'quorate-transit' } as const;
+
+/** What a setup makes for it. */
+export const storeResources = (): readonly Resource[] => [
+  { path: `sys/mounts/${STORE.kv}`, data: { type: 'kv', options: { version: '2' } }, kind: 'mount' },
+  // What a record replaces is lost; a writer must know what it replaces.
+  plain(`${STORE.kv}/config`, { max_versions: 1, cas_required: true }),
+  { path: `sys/mounts/${STORE.transit}`, data: { type: 'transit' }, kind: 'mount' },
+];
+
+const OWN = '{{identity.entity.id}}';
+
+/** What a login needs to keep records: it reaches those of its own identity, and no other. */
+export const storeRules = (): readonly PolicyRule[] => [
+  [`${STORE.kv}/data/${OWN}/*`, 'create', 'update', 'read'],
+  [`${STORE.kv}/metadata/${OWN}`, 'list'],
+  [`${STORE.kv}/metadata/${OWN}/*`, 'read', 'list', 'delete'],
+  [`${STORE.transit}/encrypt/${OWN}`, 'create', 'update'],
+  [`${STORE.transit}/decrypt/${OWN}`, 'update'],
+];
+
+/** What is kept for a key. Nothing in it is secret but `box`, which the server's transit engine encrypted. */
+export interface Entry {
+  /** `claimed`: somebody is about to ask for a credential. `issued`: it is in the box. `ended`: there is none. */
+  readonly state: 'claimed' | 'issued' | 'ended';
+  /** Random, to know one's own writing again. */
+  readonly claim: string;
+  readonly box: string;
+}
+
+/** Version 0 where nothing was ever written. */
+export interface StoredEntry {
+  readonly version: number;
+  readonly entry: Entry | undefined;
+}
+
+const HINT = 'Idempotency keys need the mounts and policies of quorate db setup, with idempotency: true.';
+
+/** The entry of one key of one identity: a login reads and writes those of its own entity, and no other. */
+export class IdempotencyStore {
+  readonly #caller: Asker;
+  readonly #entity: string;
+  readonly #place: VersionedPlace;
+  readonly #hint: string;
+
+  private constructor(caller: Asker, entity: string, path: string, hint: string) {
+    this.#caller = caller;
+    this.#entity = entity;
+    this.#place = { mount: STORE.kv, path, hint };
+    this.#hint = hint;
+  }
+
+  /**
+   * @param of the key, and what it is for. They are not stored, and may say more than a name should: a hash of them is.
+   * @param hint what to do where there is no store.
+   * @throws QuorateError `usage` for a login without an identity (a token that nobody logged in for).
+   */
+  static async open(caller: Asker, of: readonly string[], hint = HINT): Promise<IdempotencyStore> {
+    const path = 'auth/token/lookup-self';
+    const reply = await caller.request('GET', path);
+    if (reply.status !== 200) throw refusal('the server', `GET ${path}`, reply);
+    const entity = payloadOf(reply)['entity_id'];
+    if (typeof entity !== 'string' || entity === '') {
+      throw new QuorateError('usage', 'this login has no identity, which an idempotency key needs', {
+        hint: 'Log in with AppRole, JWT or the like. Root tokens and manually created tokens have none.',
+      });
+    }
+    const name = createHash('sha256').update(JSON.stringify(of)).digest('hex');
+    return new IdempotencyStore(caller, entity, `${entity}/${name}`, hint);
+  }
+
+  /** @throws QuorateError as `readVersioned`. */
+  async read(): Promise<StoredEntry> {
+    const { version, data } = await readVersioned(this.#caller, this.#place);
+    if (data === undefined) return { version, entry: undefined };
+    const { state, claim, box } = data as Members;
+    const known = state === 'claimed' || state === 'issued' || state === 'ended';
+    if (!known || typeof claim !== 'string' || typeof box !== 'string') {
+      throw new QuorateError('server-response', `${this.#place.path} contains something that quorate did not write`);
+    }
+    return { version, entry: { state, claim, box } };
+  }
+
+  /**
+   * Replaces version `version`; what it replaces is destroyed, as the mount keeps one version.
+   * @returns whether it did: false when somebody else was faster. A lost reply is settled by reading.
+   */
+  async replace(version: number, entry: Entry): Promise<boolean> {
+    return replaceVersioned(this.#caller, this.#place, version, entry);
+  }
+
+  /** @throws QuorateError as `refusal`. */
+  async seal(content: unknown): Promise<string> {
+    const plaintext = Secret.fromText(Buffer.from(JSON.stringify(content)).toString('base64'));
+    try {
+      const path = `${STORE.transit}/encrypt/${this.#entity}`;
+      const reply = await this.#caller.request('POST', path, { plaintext }, { repeatable: true });
+      const { ciphertext: box } = payloadOf(reply);
+      if (reply.status !== 200 || typeof box !== 'string')
+        throw refusal('the server', `POST ${path}`, reply, this.#hint);
+      return box;
+    } finally {
+      plaintext.wipe();
+    }
+  }
+
+  /** What `seal` was given. @throws QuorateError as `refusal`. */
+  async unseal(box: string): Promise<Members> {
+    const path = `${STORE.transit}/decrypt/${this.#entity}`;
+    const reply = await this.#caller.request('POST', path, { ciphertext: box }, { repeatable: true });
+    const { plaintext: text } = payloadOf(reply);
+    if (reply.status !== 200 || typeof text !== 'string')
+      throw refusal('the server', `POST ${path}`, reply, this.#hint);
+    try {
+      return JSON.parse(Buffer.from(text, 'base64').toString()) as Members;
+    } catch {
+      throw new QuorateError('server-response', `${path} returned something that quorate did not write`);
+    }
+  }
+}

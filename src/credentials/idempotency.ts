@@ -1,0 +1,149 @@
+import { randomBytes } from 'node:crypto';
+import { isQuorateError, QuorateError, rethrowBug } from '../core/errors.ts';
+import { backoffDelay, systemClock } from '../core/retry.ts';
+import type { Members } from '../vault/responses.ts';
+import type { Asker } from '../vault/versioned.ts';
+import { type Entry, IdempotencyStore, type StoredEntry } from './idempotency-store.ts';
+import type { RoleRequest } from './role-request.ts';
+
+type Store = Pick<IdempotencyStore, 'read' | 'replace' | 'seal' | 'unseal'>;
+
+const POLL_INTERVAL_MS = 300;
+
+/** The stored entry of one idempotency key. Every write is a check-and-set against the version last seen. */
+export class IdempotencyKey {
+  readonly #open: () => Promise<Store>;
+  #store: Store | undefined;
+  #version = 0;
+
+  constructor(open: () => Promise<Store>) {
+    this.#open = open;
+  }
+
+  /** @param names the key and its purpose. They decide the entry's path, so their order and form are a stored format. */
+  static at(session: Asker, names: readonly string[], hint?: string): IdempotencyKey {
+    return new IdempotencyKey(() => IdempotencyStore.open(session, names, hint));
+  }
+
+  /** Returns the entry for a role with its settings, or undefined if the run has no key. */
+  static forRole(session: Asker, { mount, role, settings }: RoleRequest, key?: string): IdempotencyKey | undefined {
+    if (key === undefined) return undefined;
+    return IdempotencyKey.at(session, [mount, role, JSON.stringify([...settings].toSorted()), key]);
+  }
+
+  /**
+   * Reads and decrypts the entry. Another job's claim is waited for until it has not changed for `waitMs`.
+   * @returns undefined if nothing is stored. @throws QuorateError `cancelled`; as the store.
+   */
+  async read(waitMs = 0, signal?: AbortSignal): Promise<(Omit<Entry, 'box'> & { content: Members }) | undefined> {
+    const store = (this.#store ??= await this.#open());
+    let stored: StoredEntry = await store.read();
+    for (let since = Date.now(); stored.entry?.state === 'claimed' && Date.now() - since < waitMs;) {
+      await systemClock.sleep(POLL_INTERVAL_MS, signal);
+      if (signal?.aborted === true) {
+        throw new QuorateError('cancelled', 'waiting for the other job with this key was cancelled');
+      }
+      const { version } = stored;
+      stored = await store.read();
+      if (stored.version !== version) since = Date.now();
+    }
+    this.#version = stored.version;
+    const { entry } = stored;
+    if (entry === undefined || entry.state === 'ended') return undefined;
+    return { state: entry.state, claim: entry.claim, content: await store.unseal(entry.box) };
+  }
+
+  /** @returns the new entry's random ID, or undefined if another job wrote first. @throws QuorateError as the store. */
+  async write(state: Entry['state'], content?: object): Promise<string | undefined> {
+    const store = (this.#store ??= await this.#open());
+    const claim = randomBytes(16).toString('hex');
+    const box = content === undefined ? '' : await store.seal(content);
+    if (!(await store.replace(this.#version, { state, claim, box }))) return undefined;
+    this.#version += 1;
+    return claim;
+  }
+
+  /** Destroys the stored copy of a credential that is no longer valid. A failure does no harm, and is ignored. */
+  async clear(): Promise<void> {
+    await this.write('ended').catch(rethrowBug);
+  }
+}
+
+/** One attempt to issue a credential. */
+export interface Claim<T> {
+  /** Stored before `issue`, so that the next job can clean up after a crash. */
+  readonly content?: object | undefined;
+  /** @param id the ID under which `content` is stored; empty if it is not. */
+  issue(id: string): Promise<T>;
+  /** Called if no credential came of the claim. @returns whether anything that `issue` may have created is revoked. */
+  readonly abandon?: () => Promise<boolean>;
+}
+
+/** The steps by which one kind of credential is issued at most once for a key. */
+export interface Issuance<T> {
+  /** Returns the stored credential if it is still valid. */
+  restore(content: Members): Promise<T | undefined>;
+  claim(): Claim<T> | Promise<Claim<T>>;
+  /** Handles the claim of another job: either continues it, or revokes its remains and returns undefined. */
+  readonly takeOver?: (content: Members) => Promise<Claim<T> | undefined>;
+  /** The time to wait for another job before taking over its claim. Default 0. */
+  readonly claimWaitMs?: number;
+  serialize(credential: T): object;
+  /** Revokes a new credential that could not be stored. */
+  discard(credential: T): Promise<unknown>;
+  readonly signal?: AbortSignal | undefined;
+}
+
+const MAX_ROUNDS = 8;
+/** With six attempts, the delays cover a failover of about ten seconds. */
+const MAX_LOST_REPLIES = 6;
+const LOST_REPLY_BACKOFF = { firstDelayMs: 500, maxDelayMs: 8_000 };
+
+/**
+ * Returns the key's stored credential while it is valid, and otherwise issues and stores a new one. Of concurrent jobs, the
+ * first to store its credential wins, and the others revoke theirs. A lost reply is retried if its claim can be revoked.
+ * @param key undefined to issue without storing.
+ * @throws QuorateError `idempotency-busy`, `usage` (the token has no entity), `cancelled`; as `issuance`.
+ */
+export async function issueOnce<T>(key: IdempotencyKey | undefined, issuance: Issuance<T>): Promise<T> {
+  const { signal } = issuance;
+  for (let [round, lostReplies] = [0, 0]; round < MAX_ROUNDS + lostReplies; round += 1) {
+    const stored = await key?.read(issuance.claimWaitMs, signal);
+    const restored = stored?.state === 'issued' ? await issuance.restore(stored.content) : undefined;
+    if (restored !== undefined) return restored;
+
+    const continued = stored?.state === 'claimed' ? await issuance.takeOver?.(stored.content) : undefined;
+    const claim = continued ?? (await issuance.claim());
+    let id = continued === undefined ? '' : stored?.claim;
+    let credential: T;
+    try {
+      if (id === '' && key !== undefined && claim.content !== undefined) id = await key.write('claimed', claim.content);
+      if (id === undefined) {
+        await claim.abandon?.();
+        continue;
+      }
+      credential = await claim.issue(id);
+    } catch (error) {
+      const isRevoked = (await claim.abandon?.()) === true;
+      // The next job need not wait for this claim.
+      if (isRevoked && id !== '') await key?.clear();
+      if (!isRevoked || !isQuorateError(error, 'credential-reply-lost')) throw error;
+      lostReplies += 1;
+      if (lostReplies === MAX_LOST_REPLIES) throw error;
+      await systemClock.sleep(backoffDelay(LOST_REPLY_BACKOFF, lostReplies), signal);
+      if (signal?.aborted === true) throw new QuorateError('cancelled', 'interrupted before a credential was issued');
+      continue;
+    }
+
+    let isStored = false;
+    try {
+      isStored = key === undefined || (await key.write('issued', issuance.serialize(credential))) !== undefined;
+    } finally {
+      if (!isStored) await issuance.discard(credential);
+    }
+    if (isStored) return credential;
+  }
+  throw new QuorateError('idempotency-busy', 'other jobs keep using the same idempotency key', {
+    hint: 'Give each job its own key, for example with its number in the matrix.',
+  });
+}

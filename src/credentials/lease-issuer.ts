@@ -1,0 +1,130 @@
+import { EXIT, isQuorateError, QuorateError, rethrowBug } from '../core/errors.ts';
+import type { CallOptions } from '../vault/peer.ts';
+import { isTokenSubstituted, renewSelf, requestSelf } from '../vault/tokens.ts';
+import { ActiveLease, type LeaseEngine, ROUNDING_MS } from './active-lease.ts';
+import {
+  createChildToken,
+  type LeaseToken,
+  loginAsLeaseToken,
+  MAX_TOKEN_TTL_MS,
+  selectLeaseToken,
+  tokenSubstituted,
+} from './child-token.ts';
+import type { IssueOptions } from './credential.ts';
+import { type Lease, renewLease } from './lease.ts';
+import { issueLeasedSecret } from './leased-secret.ts';
+import type { JobLogin, RenewedLogin } from './login.ts';
+import { DEFAULT_TOKEN_TTL_MS, type ProviderContext } from './provider-context.ts';
+
+/** Returns a function that issues the engine's next secret. It throws QuorateError as `issueLeasedSecret`. */
+export function leaseIssuer<T extends { readonly lease: Lease }>(
+  engine: LeaseEngine<T>,
+  context: ProviderContext,
+): (options: IssueOptions) => Promise<ActiveLease<T>> {
+  const { key, tokenRole } = engine;
+  // A repeated job can only find a credential that has outlived the first one.
+  const ttlMs = context.tokenTtlMs ?? (key === undefined ? DEFAULT_TOKEN_TTL_MS : MAX_TOKEN_TTL_MS);
+  let lastLease: string | undefined;
+  let lastLogin: RenewedLogin | undefined;
+
+  return async ({ previous, ...options }) => {
+    const login =
+      previous === undefined
+        ? context.login.current.retain()
+        : await logInForReplacement(context.login, lastLogin, previous.lifetime.expiresAt, options);
+    const createToken = async (): Promise<LeaseToken> => {
+      if (key !== undefined && tokenRole !== undefined) {
+        return createChildToken(login.session, { tokenRole, ttlMs }, options);
+      }
+      const token = await selectLeaseToken({ login, jobLogin: context.login, tokenRole, ttlMs }, options);
+      if (token === undefined && engine.isLeaseOptional !== true) throw cannotRevoke(engine.name);
+      return token ?? loginAsLeaseToken(login.session);
+    };
+    try {
+      const issuance = { session: context.login.session, key, createToken, replacing: lastLease, options };
+      const issued = await issueLeasedSecret(engine, issuance);
+      let { secret, token = loginAsLeaseToken(login.session) } = issued;
+      [lastLease, lastLogin] = [secret.lease.id, login];
+      if (issued.isRestored) {
+        context.say('Using the credential that this key already has.');
+        token = await resumeToken(token, ttlMs, options);
+        secret = { ...secret, lease: await resumeLease(token, secret.lease, options) };
+      }
+      if (previous === undefined && context.tokenTtlMs !== undefined && token.ttlMs > ttlMs + ROUNDING_MS) {
+        context.warn(`--token-ttl has no effect on ${engine.name}: the login cannot create a renewable child token`);
+      }
+      return new ActiveLease(engine, context, secret, token, login);
+    } catch (error) {
+      await login.release();
+      throw error;
+    }
+  };
+}
+
+/** Renews a stored child token, which applies this run's `--token-ttl` to it. */
+async function resumeToken(token: LeaseToken, ttlMs: number, options: CallOptions): Promise<LeaseToken> {
+  if (token.secret === undefined) return token;
+  try {
+    if (isTokenSubstituted(await requestSelf(token.session, options))) throw tokenSubstituted('an idempotency key');
+    const renewal = await renewSelf(token.session, ttlMs, options);
+    return { ...token, ttlMs: renewal.ttlMs, renewable: !renewal.isFinal };
+  } catch (error) {
+    await token.close();
+    throw error;
+  }
+}
+
+/** Renews a stored lease, whose remaining time may be far shorter than the role's TTL. */
+async function resumeLease({ session }: LeaseToken, lease: Lease, options: CallOptions): Promise<Lease> {
+  if (!lease.renewable) return lease;
+  try {
+    return (await renewLease(session, lease.id, 0, options)).lease;
+  } catch (error) {
+    // The renewer retries, and reports the cause.
+    rethrowBug(error);
+    return lease;
+  }
+}
+
+/**
+ * Logs in for a replacement. A lease ends with its token, so that token has to outlive the old lease.
+ * @param last the login of the old lease.
+ */
+async function logInForReplacement(
+  jobLogin: JobLogin,
+  last: RenewedLogin | undefined,
+  oldExpiry: number,
+  options: CallOptions,
+): Promise<RenewedLogin> {
+  let denial: QuorateError | undefined;
+  const login = await jobLogin.logInAgain(options.signal).catch((error: unknown) => {
+    // A secret ID or an ID token may be valid once, while its token can be renewed for much longer.
+    if (!isQuorateError(error) || error.exit !== EXIT.denied) throw error;
+    denial = error;
+    return jobLogin.current.retain();
+  });
+  if (login.own && denial === undefined) return login;
+  try {
+    const { ttlMs, isFinal } = await login.renewToken(options);
+    const expiresAt = Date.now() + ttlMs;
+    // The token is the old lease's own if it ends at the same, final time.
+    if (!isFinal && Math.abs(expiresAt - (last?.expiresAt ?? Infinity)) > ROUNDING_MS) return login;
+    login.renewer.stop(expiresAt);
+    if (ttlMs > 0 && (oldExpiry === Infinity || expiresAt > oldExpiry + ROUNDING_MS)) return login;
+    throw (
+      denial ??
+      new QuorateError('denied', "quorate's token does not outlive the current credential", {
+        hint: 'Use --login, or have the token replaced in the file that quorate reads it from.',
+      })
+    );
+  } catch (error) {
+    await login.release();
+    throw error;
+  }
+}
+
+function cannotRevoke(name: string): QuorateError {
+  return new QuorateError('denied', `this login could not revoke a credential of ${name}, so none was requested`, {
+    hint: 'Add to its policy: path "sys/leases/revoke" { capabilities = ["update"] }. With auth/token/create as well, the credential ends soon after a crash.',
+  });
+}

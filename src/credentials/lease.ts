@@ -1,0 +1,135 @@
+import { isQuorateError, isUnanswered, QuorateError } from '../core/errors.ts';
+import { isRecord } from '../vault/fields.ts';
+import type { CallOptions, Reply } from '../vault/peer.ts';
+import { refusal } from '../vault/refusal.ts';
+import { payloadOf } from '../vault/responses.ts';
+import { isGatewayError } from '../vault/transient.ts';
+import type { Asker } from '../vault/versioned.ts';
+
+export interface Lease {
+  /** Empty if the reply had no lease. */
+  readonly id: string;
+  /** Seconds, at issuance or at the last renewal. */
+  readonly ttl: number;
+  readonly renewable: boolean;
+  /** Milliseconds since 1970 by the local clock, no later than the expiry on the server. */
+  readonly expires: number;
+}
+
+export interface LeaseState {
+  readonly id: string;
+  /** RFC 3339. */
+  readonly issued: string;
+  readonly renewed: string | undefined;
+  /** Remaining seconds; negative while a revocation is overdue. */
+  readonly ttl: number;
+  readonly renewable: boolean;
+}
+
+interface LeaseRequest {
+  readonly method: 'GET' | 'POST';
+  readonly path: string;
+  readonly body?: object;
+  /** The role or path, for messages. */
+  readonly role: string;
+  /** Explains how to find a credential whose reply was lost. */
+  readonly lostHint?: string;
+}
+
+const LOST_HINT = 'If it was created, it is valid until it expires, or until the token that requested it ends.';
+
+/**
+ * Requests a dynamic secret. The request is sent once, because each one creates another secret.
+ * @throws QuorateError `credential-reply-lost` if the request was sent and the server's reply did not arrive, also after a
+ *   cancellation; `cancelled` before that.
+ */
+export async function requestLease(
+  session: Asker,
+  { method, path, body, role, lostHint = '' }: LeaseRequest,
+  options: CallOptions,
+): Promise<{ readonly reply: Reply; readonly lease: Lease }> {
+  const lost = (cause: string): QuorateError =>
+    new QuorateError('credential-reply-lost', `a credential of ${role} was requested, but ${cause}`, {
+      hint: `${LOST_HINT} ${lostHint}`.trim(),
+    });
+  let isSent = false;
+  const onSent = (): void => {
+    isSent = true;
+  };
+  const sentAt = Date.now();
+  const reply = await session
+    .request(method, path, body, { ...options, repeatable: false, onSent })
+    .catch((error: unknown) => {
+      const isCancelled = isQuorateError(error, 'cancelled');
+      if (!isSent || !(isCancelled || isUnanswered(error))) throw error;
+      throw lost(isCancelled ? 'quorate was interrupted before the reply' : 'the reply never arrived');
+    });
+  if (isGatewayError(reply)) throw lost(`a proxy answered with status ${reply.status}`);
+  return { reply, lease: readLease(reply, sentAt) };
+}
+
+function readLease({ body }: Reply, sentAt: number): Lease {
+  const { lease_id: id, lease_duration: duration, renewable } = isRecord(body) ? body : {};
+  const ttl = typeof duration === 'number' && duration > 0 ? duration : 0;
+  return { id: typeof id === 'string' ? id : '', ttl, renewable: renewable === true, expires: sentAt + ttl * 1000 };
+}
+
+/** Translates a failed renewal into an engine's own error, if it has one. */
+export type ExplainRenewal = (reply: Reply, id: string) => QuorateError | undefined;
+
+/**
+ * Extends a lease to `increment` seconds from now, or to its maximum. 0 asks for the role's TTL.
+ * @returns the lease; `capped` if it has reached its maximum.
+ * @throws QuorateError `lease-unknown`, `lease-limit` (not renewable), `denied`, `server-error`; as `explain`.
+ */
+export async function renewLease(
+  session: Asker,
+  id: string,
+  increment: number,
+  options: CallOptions,
+  explain?: ExplainRenewal,
+): Promise<{ readonly lease: Lease; readonly capped: boolean }> {
+  const sentAt = Date.now();
+  const body = { lease_id: id, increment };
+  const reply = await session.request('POST', 'sys/leases/renew', body, { ...options, repeatable: true });
+  if (isUnknownLease(reply)) throw unknownLease(id);
+  if (reply.status === 400 && reply.errors.some((line) => /not renewable/i.test(line))) {
+    throw new QuorateError('lease-limit', `the lease ${id} cannot be renewed`, { hint: 'Request a new one.' });
+  }
+  if (reply.status !== 200) throw explain?.(reply, id) ?? leaseRefusal('renew', reply);
+  const lease = { ...readLease(reply, sentAt), id };
+  // The server rounds to whole seconds.
+  return { lease, capped: lease.ttl < increment - 1 };
+}
+
+/** Returns undefined if the server has no such lease. @throws QuorateError `denied`, `sealed`, `server-error`. */
+export async function lookUpLease(session: Asker, id: string, options?: CallOptions): Promise<LeaseState | undefined> {
+  const reply = await session.request('POST', 'sys/leases/lookup', { lease_id: id }, { ...options, repeatable: true });
+  if (isUnknownLease(reply)) return undefined;
+  if (reply.status !== 200) throw leaseRefusal('lookup', reply);
+  const data = payloadOf(reply);
+  return {
+    id,
+    issued: typeof data['issue_time'] === 'string' ? data['issue_time'] : '',
+    renewed: typeof data['last_renewal'] === 'string' ? data['last_renewal'] : undefined,
+    ttl: Number(data['ttl'] ?? 0),
+    renewable: data['renewable'] === true,
+  };
+}
+
+export function leaseRefusal(operation: 'renew' | 'lookup' | 'revoke', reply: Reply): QuorateError {
+  const path = `sys/leases/${operation}`;
+  const hint = reply.status === 403 ? `The token needs: path "${path}" { capabilities = ["update"] }` : undefined;
+  return refusal('the server', `POST ${path}`, reply, hint);
+}
+
+/** A look-up says `invalid lease`, a renewal `lease not found` or `lease expired` (OpenBao 2.7.2, Vault 2.0.1). */
+function isUnknownLease({ status, errors }: Reply): boolean {
+  return status === 400 && errors.some((line) => /invalid lease|lease not found|lease expired/i.test(line));
+}
+
+export function unknownLease(id: string): QuorateError {
+  return new QuorateError('lease-unknown', `the server knows no lease ${id}`, {
+    hint: 'It has expired, was revoked, or is in another namespace.',
+  });
+}

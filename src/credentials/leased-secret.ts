@@ -1,0 +1,110 @@
+import { QuorateError } from '../core/errors.ts';
+import { Secret } from '../core/secret.ts';
+import type { CallOptions } from '../vault/peer.ts';
+import type { Members } from '../vault/responses.ts';
+import type { TokenSession } from '../vault/tokens.ts';
+import { discardToken, type LeaseToken, openChildToken } from './child-token.ts';
+import { type IdempotencyKey, issueOnce } from './idempotency.ts';
+import { type Lease, lookUpLease } from './lease.ts';
+import { revokeLease } from './revoke.ts';
+
+/** The engine-specific part of a secret that has a lease. */
+export interface LeaseSource<T extends { readonly lease: Lease }> {
+  /** Sends the request with `requestLease`. @throws QuorateError. */
+  request(session: TokenSession, options: CallOptions): Promise<T>;
+  /** Returns the members that an idempotency key stores besides `token` and `lease`. */
+  serialize(secret: T): object;
+  deserialize(content: Members, lease: Lease): T | undefined;
+  /** False if the request may have effects that revoking its token does not undo. Default true. */
+  readonly isRepeatable?: boolean;
+}
+
+export interface LeasedSecret<T> {
+  readonly secret: T;
+  /** Undefined for a stored secret that the login itself owns. */
+  readonly token: LeaseToken | undefined;
+  /** Whether an earlier run issued it. */
+  readonly isRestored: boolean;
+}
+
+interface LeaseIssuance {
+  readonly session: TokenSession;
+  readonly key: IdempotencyKey | undefined;
+  readonly createToken: () => Promise<LeaseToken>;
+  /** The ID of a stored lease that is being replaced, and so must not be restored. */
+  readonly replacing?: string | undefined;
+  readonly options: CallOptions;
+}
+
+/** A job that holds a claim for longer counts as dead. */
+export const CLAIM_WAIT_MS = 20_000;
+const DISCARD_TIMEOUT_MS = 10_000;
+
+/**
+ * Issues a secret on a new token. The token is stored as the claim before the secret is requested, so after a crash or a
+ * lost reply, revoking the token also revokes a secret that was never received.
+ * @throws QuorateError as `issueOnce` and `source.request`.
+ */
+export function issueLeasedSecret<T extends { readonly lease: Lease }>(
+  source: LeaseSource<T>,
+  { session, key, createToken, replacing, options }: LeaseIssuance,
+): Promise<LeasedSecret<T>> {
+  const serializeToken = (token: LeaseToken | undefined): object => ({ token: token?.secret?.exposeText() });
+  return issueOnce<LeasedSecret<T>>(key, {
+    signal: options.signal,
+    claimWaitMs: CLAIM_WAIT_MS,
+    async restore(content) {
+      const { lease: id } = content;
+      if (typeof id !== 'string' || id === '' || id === replacing) return undefined;
+      const sentAt = Date.now();
+      const state = await lookUpLease(session, id, options);
+      const token = openStoredToken(session, content);
+      if (state !== undefined && state.ttl > 0) {
+        const { ttl, renewable } = state;
+        const secret = source.deserialize(content, { id, ttl, renewable, expires: sentAt + ttl * 1000 });
+        if (secret !== undefined) return { secret, token, isRestored: true };
+      }
+      if (token !== undefined) await discardToken(token);
+      return undefined;
+    },
+    async takeOver(content) {
+      await revokeClaim(session, content);
+      return undefined;
+    },
+    async claim() {
+      const token = await createToken();
+      return {
+        content: key === undefined ? undefined : serializeToken(token),
+        issue: async () => ({ secret: await source.request(token.session, options), token, isRestored: false }),
+        abandon: async () => (await discardToken(token)) && source.isRepeatable !== false,
+      };
+    },
+    serialize: ({ secret, token }) => ({
+      ...serializeToken(token),
+      ...source.serialize(secret),
+      lease: secret.lease.id,
+    }),
+    async discard({ secret, token }) {
+      const sessions = token === undefined ? [session] : [token.session, session];
+      if (secret.lease.id !== '') await revokeLease(sessions, secret.lease.id, { timeoutMs: DISCARD_TIMEOUT_MS });
+      if (token !== undefined) await discardToken(token);
+    },
+  });
+}
+
+/** Opens the child token of a stored entry, if it has one. Its TTL is not known. */
+export function openStoredToken(session: TokenSession, { token }: Members): LeaseToken | undefined {
+  return typeof token === 'string' ? openChildToken(session, Secret.fromText(token), Infinity) : undefined;
+}
+
+/**
+ * Revokes the token of a dead job's claim, and with it any secret that the job requested.
+ * @throws QuorateError `idempotency-busy` if the token is not known to be revoked.
+ */
+export async function revokeClaim(session: TokenSession, content: Members): Promise<void> {
+  const token = openStoredToken(session, content);
+  if (token === undefined || (await discardToken(token))) return;
+  throw new QuorateError('idempotency-busy', 'another job left a credential for this key that cannot be revoked now', {
+    hint: 'Try again: its token has to be revoked first.',
+  });
+}

@@ -1,0 +1,119 @@
+import { isQuorateError } from '../core/errors.ts';
+import type { ClusterLogin } from '../vault/login/outcome.ts';
+import { Reauthenticator } from '../vault/login/reauthenticating.ts';
+import type { CallOptions, ClusterSession } from '../vault/peer.ts';
+import { type Renewal, renewSelf, type TokenSession, tryRevokeSelf } from '../vault/tokens.ts';
+import { Renewer } from './renewer.ts';
+
+/** Jobs that end sooner need no renewal. */
+const FIRST_RENEWAL_MS = 1_000;
+
+/** Logs in, or reads a supplied token again: an agent may have replaced it. */
+type LogIn = (signal?: AbortSignal) => Promise<ClusterLogin>;
+
+/** A token that is renewed until its last user releases it. It is then revoked, if quorate created it. */
+export class RenewedLogin {
+  readonly session: ClusterSession;
+  /** Whether quorate created the token. */
+  readonly own: boolean;
+  readonly accessor: string | undefined;
+  readonly renewer: Renewer;
+  readonly #warn: (text: string) => void;
+  #users = 1;
+
+  constructor({ session, own, accessor }: ClusterLogin, warn: (text: string) => void) {
+    this.session = session;
+    this.own = own;
+    this.accessor = accessor;
+    this.#warn = warn;
+    this.renewer = new Renewer({
+      subject: "quorate's token",
+      expiresAt: Infinity,
+      firstDelayMs: FIRST_RENEWAL_MS,
+      renew: (options) => this.renewToken(options),
+      warn,
+    });
+  }
+
+  /** The time at which the token's leases end with it; Infinity while renewals extend it. */
+  get expiresAt(): number {
+    return this.renewer.isCapped ? this.renewer.expiresAt : Infinity;
+  }
+
+  /** @throws QuorateError as `renewSelf`, except `denied`. */
+  renewToken(options: CallOptions): Promise<Renewal> {
+    return renewSelf(this.session, undefined, options).catch((error: unknown) => {
+      // Without the default policy a token cannot learn its expiry. Its next use will show it.
+      if (isQuorateError(error, 'denied')) return { ttlMs: Infinity, isFinal: true };
+      throw error;
+    });
+  }
+
+  retain(): this {
+    this.#users += 1;
+    return this;
+  }
+
+  async release(): Promise<void> {
+    this.#users -= 1;
+    if (this.#users > 0) return;
+    this.renewer.stop();
+    // A batch token has no accessor, and cannot be revoked.
+    if (this.own && this.accessor !== undefined && !(await tryRevokeSelf(this.session, this.accessor))) {
+      this.#warn(
+        `quorate's own login is not known to be revoked, and works until it expires. Its accessor: ${this.accessor}`,
+      );
+    }
+    this.session.close();
+  }
+}
+
+/** The authentication of one run, which lasts as long as the program. */
+export class JobLogin {
+  /** Logs in again when the server rejects the token. */
+  readonly session: TokenSession;
+  readonly #logins: Reauthenticator<RenewedLogin>;
+  readonly #logIn: LogIn;
+  readonly #warn: (text: string) => void;
+  #rejected: RenewedLogin | undefined;
+
+  constructor(first: ClusterLogin, logIn: LogIn, warn: (text: string) => void) {
+    this.#logIn = logIn;
+    this.#warn = warn;
+    const logins = new Reauthenticator(new RenewedLogin(first, warn), async (rejected) => {
+      const next = await this.logInAgain();
+      // Requests may pick the rejected login until this function returns, so it is released one replacement later.
+      await this.#rejected?.release();
+      this.#rejected = rejected;
+      return next;
+    });
+    this.#logins = logins;
+    this.session = {
+      request: (...request) =>
+        logins.send(async (login) => {
+          login.retain();
+          try {
+            return await login.session.request(...request);
+          } finally {
+            await login.release();
+          }
+        }),
+      atOthers: (...request) => logins.current.session.atOthers(...request),
+      withToken: (token) => logins.current.session.withToken(token),
+      close: () => undefined,
+    };
+  }
+
+  get current(): RenewedLogin {
+    return this.#logins.current;
+  }
+
+  /** Returns a separate login, which the caller releases. @throws QuorateError as the auth method. */
+  async logInAgain(signal?: AbortSignal): Promise<RenewedLogin> {
+    return new RenewedLogin(await this.#logIn(signal), this.#warn);
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([this.current.release(), this.#rejected?.release()]);
+  }
+}

@@ -1,0 +1,98 @@
+import { spawn } from 'node:child_process';
+import { mkdtemp, readdir, rename, rm, stat, symlink } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { isQuorateError } from '../core/errors.ts';
+import { fileError } from '../core/files/file-faults.ts';
+import { replaceFile } from '../core/files/files.ts';
+
+const PREFIX = 'quorate-exec-';
+/** Linux's folder in memory that everybody may use. */
+const SHARED_MEMORY = '/dev/shm';
+/** A run that has just made its folder has not yet locked it. */
+const YOUNG = 60_000;
+
+/**
+ * Holds a lock on the folder as long as quorate lives, whose end closes its standard input, and then removes it: a process
+ * that is killed removes nothing. It waits for the lock, as whoever
+ * looks whether it is held has it for a moment.
+ */
+const WARDEN = 'exec 9>"$0/lock" && flock 9; cat >/dev/null; rm -rf -- "$0"';
+/** Removes a folder that nobody holds any more: its warden was killed too. */
+const SWEEP = 'exec 9>>"$0/lock" && flock -n 9 && rm -rf -- "$0"';
+
+/** A folder of mode 0700 for what only the program may read; in memory where the system has such a place. */
+export class PrivateFolder {
+  readonly path: string;
+  readonly #release: () => void;
+  #reserved = 0;
+
+  private constructor(path: string, release: () => void) {
+    this.path = path;
+    this.#release = release;
+  }
+
+  /** Removes what killed runs of the same user have left as well. @throws QuorateError `file-invalid`. */
+  static async make(env: Readonly<Record<string, string | undefined>>): Promise<PrivateFolder> {
+    for (const base of [env['XDG_RUNTIME_DIR'] ?? '', SHARED_MEMORY, tmpdir()]) {
+      if (base === '') continue;
+      const path = await mkdtemp(join(base, PREFIX)).catch(() => undefined);
+      if (path === undefined) continue;
+      const warden = run(WARDEN, path);
+      void sweep(base, path);
+      return new PrivateFolder(path, () => warden.stdin?.end());
+    }
+    throw fileError(tmpdir(), { code: 'EACCES' });
+  }
+
+  /** Returns a path for `write` that no other credential uses. */
+  reserve(kind: string): string {
+    return join(this.path, `${kind}-${(this.#reserved += 1)}`);
+  }
+
+  /**
+   * Writes files of mode 0600 into a reserved folder, and replaces its earlier files in one step.
+   * @throws QuorateError `file-missing`, `file-invalid`.
+   */
+  async write(place: string, files: Readonly<Record<string, string | Uint8Array>>): Promise<void> {
+    try {
+      const next = await mkdtemp(`${place}.`);
+      for (const [file, text] of Object.entries(files)) await replaceFile(join(next, file), text);
+      await symlink(next, `${next}.link`);
+      await rename(`${next}.link`, place);
+      // Whoever has opened the old ones keeps them.
+      for (const other of await readdir(this.path)) {
+        const path = join(this.path, other);
+        if (path.startsWith(`${place}.`) && path !== next) await rm(path, { recursive: true, force: true });
+      }
+    } catch (error) {
+      throw isQuorateError(error) ? error : fileError(place, error);
+    }
+  }
+
+  async remove(): Promise<void> {
+    await rm(this.path, { recursive: true, force: true });
+    this.#release();
+  }
+}
+
+function run(script: string, folder: string): ReturnType<typeof spawn> {
+  // In a session of its own: what a terminal or a killed group is sent does not reach it.
+  const child = spawn('sh', ['-c', script, folder], { stdio: ['pipe', 'ignore', 'ignore'], detached: true, env: {} });
+  child.on('error', () => undefined);
+  child.stdin.on('error', () => undefined);
+  child.unref();
+  (child.stdin as unknown as { unref(): void }).unref();
+  return child;
+}
+
+async function sweep(base: string, own: string): Promise<void> {
+  // Not from userInfo(), which fails for a user without an entry in /etc/passwd, as containers have.
+  const uid = process.getuid?.();
+  for (const name of await readdir(base).catch(() => [])) {
+    const path = join(base, name);
+    if (!name.startsWith(PREFIX) || path === own) continue;
+    const found = await stat(path).catch(() => undefined);
+    if (found !== undefined && found.uid === uid && Date.now() - found.mtimeMs > YOUNG) run(SWEEP, path).stdin?.end();
+  }
+}

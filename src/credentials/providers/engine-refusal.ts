@@ -1,0 +1,19 @@
+import type { QuorateError } from '../../core/errors.ts';
+import type { Reply } from '../../vault/peer.ts';
+import { refusal } from '../../vault/refusal.ts';
+import type { RoleRequest } from '../role-request.ts';
+
+/**
+ * Describes a request that a secrets engine refused, or that found no engine.
+ * @param request such as `POST pki/issue/web`. @param hint for a refusal.
+ */
+export function engineRefusal(
+  { mount, role }: Pick<RoleRequest, 'mount' | 'role'>,
+  request: string,
+  reply: Reply,
+  hint?: string,
+): QuorateError {
+  const isMissing = reply.errors.some((line) => line.includes('no handler for route'));
+  const missing = `No engine is mounted at ${mount}. Enable it, as docs/exec.md says, or put the mount of another one in front of the role, such as team/${mount}/${role}.`;
+  return refusal('the server', request, reply, isMissing ? missing : hint);
+}

@@ -1,0 +1,150 @@
+import { join } from 'node:path';
+import { readCertificates } from '../../core/certificates.ts';
+import { QuorateError } from '../../core/errors.ts';
+import type { CallOptions } from '../../vault/peer.ts';
+import { payloadOf } from '../../vault/responses.ts';
+import { serverCli } from '../../vault/server-cli.ts';
+import type { Asker } from '../../vault/versioned.ts';
+import type { Provider } from '../credential.ts';
+import { IdempotencyKey } from '../idempotency.ts';
+import { type Lease, requestLease } from '../lease.ts';
+import { leaseIssuer } from '../lease-issuer.ts';
+import type { ProviderContext } from '../provider-context.ts';
+import { readSetting, readVariableSetting, type RoleRequest } from '../role-request.ts';
+import { engineRefusal } from './engine-refusal.ts';
+
+interface ServiceAccount {
+  /** `NAMESPACE/NAME`. */
+  readonly account: string;
+  readonly token: string;
+  readonly lease: Lease;
+}
+
+interface Cluster {
+  readonly server: string;
+  /** PEM; undefined to trust the system's CAs. */
+  readonly ca: string | undefined;
+}
+
+/** The name of an account that the server created ends in a timestamp and 24 random characters (both servers). */
+const GENERATED_ACCOUNT = /-\d{10}-[a-z0-9]{24}$/;
+
+/**
+ * Provides a service account of the Kubernetes secrets engine, in a kubeconfig file.
+ * @param caFile the absolute path of the `ca` setting. @throws QuorateError `usage`.
+ */
+export function kubernetesProvider(spec: RoleRequest, caFile: string | undefined, context: ProviderContext): Provider {
+  const { session } = context.login;
+  const name = `${spec.mount}/${spec.role}`;
+  const variable = readVariableSetting(spec, 'config') ?? 'KUBECONFIG';
+  const issue = leaseIssuer<ServiceAccount>(
+    {
+      name,
+      key: IdempotencyKey.forRole(session, spec, context.idempotencyKey),
+      request: (requester, options) => requestAccount(requester, spec, options),
+      serialize: ({ account, token }) => ({ username: account, password: token }),
+      deserialize: ({ username: account, password: token }, lease) =>
+        typeof account === 'string' && typeof token === 'string' ? { account, token, lease } : undefined,
+    },
+    context,
+  );
+  let cluster: Cluster | undefined;
+  let path: string | undefined;
+
+  return async (options) => {
+    const ca = caFile === undefined ? undefined : await readCertificates(caFile);
+    const found = (cluster ??= await findCluster(session, spec, ca, options.signal));
+    const folder = await context.folder();
+    const reserved = (path ??= folder.reserve('kubernetes'));
+    const active = await issue(options);
+    const { account, token } = active.secret;
+    return active.provide(
+      () => ({
+        kind: 'kubernetes',
+        name,
+        // Clients read a kubeconfig once.
+        delivery: 'variables',
+        variables: new Map([[variable, join(reserved, 'config')]]),
+        secrets: [token],
+        install: () => folder.write(reserved, { config: renderKubeconfig(found, active.secret) }),
+      }),
+      // Nothing revokes the token of an account that stays.
+      ({ isLast }) =>
+        active.revoke(isLast, `the Kubernetes token of ${account}`, { account }, !GENERATED_ACCOUNT.test(account)),
+    );
+  };
+}
+
+/** Takes the address from the settings, or else from the engine. @throws QuorateError `usage`, `server-error`. */
+async function findCluster(
+  session: Asker,
+  spec: RoleRequest,
+  ca: string | undefined,
+  signal: AbortSignal,
+): Promise<Cluster> {
+  const given = readSetting(spec, 'server');
+  if (given !== undefined) return assertHttps({ server: given, ca });
+  const path = `${spec.mount}/config`;
+  const reply = await session.request('GET', path, undefined, { signal });
+  const { kubernetes_host: server, kubernetes_ca_cert: engineCa } = payloadOf(reply);
+  if (typeof server === 'string' && server !== '') {
+    return assertHttps({ server, ca: ca ?? (typeof engineCa === 'string' && engineCa !== '' ? engineCa : undefined) });
+  }
+  if (reply.status >= 500 || (reply.status === 404 && reply.errors.length > 0))
+    throw engineRefusal(spec, `GET ${path}`, reply);
+  throw new QuorateError('usage', `it is not known where the Kubernetes cluster of ${spec.mount} is`, {
+    hint: `Name it: --kubernetes ${spec.role},server=https://kubernetes.example:6443,ca=ca.pem. Or let the login read it: path "${path}" { capabilities = ["read"] }`,
+  });
+}
+
+/** kubectl uses HTTP for an address without a scheme. @throws QuorateError `usage`. */
+function assertHttps(cluster: Cluster): Cluster {
+  if (/^https:\/\/[^/]/.test(cluster.server)) return cluster;
+  throw new QuorateError('usage', 'the address of the Kubernetes cluster does not begin with https://', {
+    hint: 'The token would be sent unencrypted. Name the cluster: server=https://kubernetes.example:6443',
+  });
+}
+
+async function requestAccount(session: Asker, spec: RoleRequest, options: CallOptions): Promise<ServiceAccount> {
+  const { mount, role } = spec;
+  const path = `${mount}/creds/${role}`;
+  const body = {
+    kubernetes_namespace: readSetting(spec, 'namespace'),
+    ttl: readSetting(spec, 'ttl'),
+    cluster_role_binding: readSetting(spec, 'cluster-role-binding') === 'true',
+  };
+  const { reply, lease } = await requestLease(session, { method: 'POST', path, body, role }, options);
+  if (reply.status !== 200) {
+    const lacksNamespace = reply.errors.some((line) => line.includes("'kubernetes_namespace' is required"));
+    const hint = lacksNamespace
+      ? `Name it: --kubernetes ${role},namespace=apps`
+      : reply.status === 403
+        ? `The login needs: path "${path}" { capabilities = ["update"] }`
+        : `Check that the role allows this: ${serverCli()} read ${mount}/roles/${role}`;
+    throw engineRefusal(spec, `POST ${path}`, reply, hint);
+  }
+  const {
+    service_account_name: name,
+    service_account_namespace: namespace,
+    service_account_token: token,
+  } = payloadOf(reply);
+  if (typeof name !== 'string' || typeof namespace !== 'string' || typeof token !== 'string' || lease.id === '') {
+    throw new QuorateError('server-response', `${path} answered without a service account, its token and a lease`);
+  }
+  return { account: `${namespace}/${name}`, token, lease };
+}
+
+/** Renders JSON, which is valid YAML. */
+function renderKubeconfig({ server, ca }: Cluster, { account, token }: ServiceAccount): string {
+  const name = 'quorate';
+  const [namespace] = account.split('/');
+  const trust = ca === undefined ? {} : { 'certificate-authority-data': Buffer.from(ca).toString('base64') };
+  return `${JSON.stringify({
+    'apiVersion': 'v1',
+    'kind': 'Config',
+    'clusters': [{ name, cluster: { server, ...trust } }],
+    'users': [{ name, user: { token } }],
+    'contexts': [{ name, context: { cluster: name, user: name, namespace } }],
+    'current-context': name,
+  })}\n`;
+}

@@ -1,0 +1,139 @@
+import { isDeepStrictEqual } from 'node:util';
+import { QuorateError } from '../../core/errors.ts';
+import { isRecord } from '../../vault/fields.ts';
+import type { CallOptions, Reply } from '../../vault/peer.ts';
+import { refusal } from '../../vault/refusal.ts';
+import { type Members, payloadOf } from '../../vault/responses.ts';
+import { serverCli } from '../../vault/server-cli.ts';
+import type { Asker } from '../../vault/versioned.ts';
+import { type JobCredential, NO_EXPIRY, type Provider, type Revocation } from '../credential.ts';
+import { IdempotencyKey } from '../idempotency.ts';
+import { type Lease, requestLease } from '../lease.ts';
+import { leaseIssuer } from '../lease-issuer.ts';
+import type { ProviderContext } from '../provider-context.ts';
+import type { Selector } from '../selector.ts';
+import { createDelivery, readFields, type Selection, selectFields } from './fields.ts';
+
+/** One request to any path, and the fields that the program gets from its reply. */
+export interface PathSpec {
+  readonly operation: 'read' | 'write';
+  readonly path: string;
+  /** The query of a read, or the body of a write. */
+  readonly parameters: Readonly<Record<string, string>>;
+  readonly selectors: readonly Selector[];
+  readonly isWatched: boolean;
+}
+
+/** Groups selectors by path and parameters: an access key and its secret key must come from one request. */
+export function groupSelectors(
+  operation: PathSpec['operation'],
+  selectors: readonly Selector[],
+  isWatched: boolean,
+): readonly PathSpec[] {
+  return [...Map.groupBy(selectors, ({ path }) => path)].map(([target, group]) => {
+    const [path = '', ...query] = target.split('?');
+    // A form's + stands for a space, but here it is more likely part of base64.
+    const entries = [...new URLSearchParams(query.join('?').replaceAll('+', '%2B'))];
+    const parameters = Object.fromEntries(entries);
+    if (Object.keys(parameters).length < entries.length || group.some(({ version }) => version !== undefined)) {
+      throw new QuorateError('usage', `--${operation} ${path} has a repeated parameter, or a version setting`, {
+        hint: 'Separate the values of a list with commas. Use --kv for versions of KV secrets.',
+      });
+    }
+    // Messages name the path, and parameters may be confidential.
+    return { operation, path, parameters, selectors: group.map((selector) => ({ ...selector, path })), isWatched };
+  });
+}
+
+interface PathSecret {
+  readonly lease: Lease;
+  readonly data: Members;
+}
+
+const NO_LEASE: Revocation = { state: 'proved', facts: { revoked: 'no-lease' }, left: [] };
+/** A static role's countdown, which differs in every reply. */
+const COUNTDOWN_FIELD = 'ttl';
+
+/** Provides fields of any path's reply. A lease is renewed and revoked; a static role's rotation is followed. */
+export function pathProvider(spec: PathSpec, context: ProviderContext): Provider {
+  const { operation, path, parameters, selectors } = spec;
+  const { session } = context.login;
+  const { idempotencyKey } = context;
+  const deliver = createDelivery(context.folder);
+  const select = (data: Members): Selection => selectFields(selectors, new Map(), () => readFields(data));
+  const method = operation === 'read' ? 'GET' : 'POST';
+
+  const readData = (reply: Reply): Members => {
+    const data = payloadOf(reply);
+    if (reply.status === 200 && Object.keys(data).length > 0) return data;
+    if (reply.status < 300) throw new QuorateError('server-response', `${path} answered without data`);
+    const hint =
+      reply.status === 403
+        ? `The login needs: path "${path}" { capabilities = ["${operation === 'read' ? 'read' : 'update'}"] }`
+        : `${serverCli()} path-help ${path} shows the path's operations (--read or --write) and parameters.`;
+    throw refusal('the server', `${method} ${path}`, reply, hint);
+  };
+  const request = async (requester: Asker, options: CallOptions): Promise<PathSecret> => {
+    const [call, query] = operation === 'read' ? [{}, { query: parameters }] : [{ body: parameters }, {}];
+    // Each token has its own cubbyhole.
+    const sender = path.startsWith('cubbyhole/') ? session : requester;
+    const { reply, lease } = await requestLease(
+      sender,
+      { method, path, role: path, ...call },
+      { ...options, ...query },
+    );
+    return { lease, data: readData(reply) };
+  };
+  const names = [operation, path, JSON.stringify(Object.entries(parameters).toSorted())];
+  const issue = leaseIssuer<PathSecret>(
+    {
+      name: path,
+      key: idempotencyKey === undefined ? undefined : IdempotencyKey.at(session, [...names, idempotencyKey]),
+      isLeaseOptional: true,
+      isRepeatable: operation === 'read',
+      request,
+      // A secret without a lease is never restored, so it is not stored either.
+      serialize: ({ lease, data }) => (lease.id === '' ? {} : { data }),
+      deserialize: ({ data }, lease) => (isRecord(data) ? { lease, data } : undefined),
+    },
+    context,
+  );
+
+  const follow = (data: Members): Pick<JobCredential, 'check' | 'changesAt'> => {
+    const isStaticRole = 'last_vault_rotation' in data;
+    if (operation === 'write' || !(isStaticRole || spec.isWatched)) return {};
+    const steady = (fields: Members): Selection => select(isStaticRole ? { ...fields, [COUNTDOWN_FIELD]: 0 } : fields);
+    return {
+      changesAt: isStaticRole ? Date.now() + Number(data[COUNTDOWN_FIELD] ?? Infinity) * 1000 : undefined,
+      async check(signal) {
+        const now = readData(await session.request('GET', path, undefined, { signal, query: parameters }));
+        if (isDeepStrictEqual(steady(now), steady(data))) return 'current';
+        // A rotation invalidates the old password.
+        return isStaticRole ? 'revoked' : 'changed';
+      },
+    };
+  };
+
+  return async (options) => {
+    const active = await issue(options);
+    const { lease, data } = active.secret;
+    if (lease.id === '') {
+      await active.release(true);
+      const revoke = (): Promise<Revocation> => Promise.resolve(NO_LEASE);
+      return {
+        kind: 'path',
+        name: path,
+        ...(await deliver(select(data))),
+        lifetime: NO_EXPIRY,
+        ...follow(data),
+        revoke,
+      };
+    }
+    // Revoking the lease of an AWS STS credential does not invalidate it.
+    const outlivesLease = [data['session_token'], data['security_token']].some(Boolean);
+    return active.provide(
+      async () => ({ kind: 'path', name: path, ...(await deliver(select(data))) }),
+      ({ isLast }) => active.revoke(isLast, `the lease ${lease.id}`, {}, outlivesLease),
+    );
+  };
+}

@@ -1,0 +1,118 @@
+import { X509Certificate } from 'node:crypto';
+import { QuorateError } from '../../core/errors.ts';
+import { Secret } from '../../core/secret.ts';
+import type { CallOptions } from '../../vault/peer.ts';
+import { refusal } from '../../vault/refusal.ts';
+import { payloadOf } from '../../vault/responses.ts';
+import { isTokenRejected } from '../../vault/tokens.ts';
+import type { Asker } from '../../vault/versioned.ts';
+import type { Revocation } from '../credential.ts';
+import { describeRevocation, revokeAndVerify, type RevokedFact } from '../revoke.ts';
+import { readSetting, type RoleRequest } from '../role-request.ts';
+import { engineRefusal } from './engine-refusal.ts';
+
+/** PEM texts, in the form that an idempotency key stores. */
+export type CertificateTexts = Readonly<Record<'certificate' | 'chain' | 'key', string>>;
+
+export interface IssuedCertificate {
+  readonly certificate: string;
+  /** The issuing CA first. */
+  readonly chain: string;
+  readonly key: Secret;
+  readonly serial: string;
+  /** Milliseconds since 1970. */
+  readonly validFrom: number;
+  readonly expiresAt: number;
+}
+
+export function parseCertificate({ certificate, chain, key }: CertificateTexts): IssuedCertificate {
+  const { serialNumber, validFromDate, validToDate } = new X509Certificate(certificate);
+  return {
+    certificate,
+    chain,
+    key: Secret.fromText(key),
+    serial: serialNumber.toLowerCase().replaceAll(/(..)(?=.)/g, '$1:'),
+    validFrom: validFromDate.getTime(),
+    expiresAt: validToDate.getTime(),
+  };
+}
+
+export const commonNameHint = ({ role }: RoleRequest): string =>
+  `Name the subject: --cert ${role},common-name=app.internal`;
+
+/**
+ * Issues a certificate with a key that the server generates. The request is repeatable: a lost reply held the only copy of
+ * its key. @throws QuorateError as `engineRefusal`; `server-response`.
+ */
+export async function issueCertificate(
+  session: Asker,
+  spec: RoleRequest,
+  options: CallOptions,
+): Promise<IssuedCertificate> {
+  const path = `${spec.mount}/issue/${spec.role}`;
+  const list = (name: string): string | undefined => spec.settings.get(name)?.join(',');
+  const body = {
+    common_name: readSetting(spec, 'common-name'),
+    alt_names: list('alt-name'),
+    ip_sans: list('ip'),
+    uri_sans: list('uri'),
+    ttl: readSetting(spec, 'ttl'),
+  };
+  const reply = await session.request('POST', path, body, { ...options, repeatable: true });
+  if (reply.status !== 200) {
+    const says = (text: string): boolean => reply.errors.some((line) => line.includes(text));
+    const hint = says("notBefore before signer's notBefore")
+      ? "The role backdates certificates (not_before_duration, 30 s by default) to before its CA's own start. Retry when the CA is older than that."
+      : `The login needs: path "${path}" { capabilities = ["update"] }. Check that the role allows these names and this ttl.`;
+    throw engineRefusal(spec, `POST ${path}`, reply, says('common_name') ? commonNameHint(spec) : hint);
+  }
+  const { certificate, private_key: key, ca_chain: chain, issuing_ca: issuer } = payloadOf(reply);
+  if (typeof certificate !== 'string' || typeof key !== 'string') {
+    throw new QuorateError('server-response', `${path} answered without a certificate and its key`);
+  }
+  const issuers = Array.isArray(chain) && chain.length > 0 ? chain.map(String) : [];
+  if (issuers.length === 0 && typeof issuer === 'string') issuers.push(issuer);
+  const pem = (text: string): string => `${text.trim()}\n`;
+  return parseCertificate({ certificate: pem(certificate), chain: issuers.map(pem).join(''), key: pem(key) });
+}
+
+/** Returns false also for a certificate that the server does not store (`no_store`). @throws QuorateError as `refusal`. */
+export async function isCertificateRevoked(
+  session: Asker,
+  mount: string,
+  serial: string,
+  options: CallOptions,
+): Promise<boolean> {
+  const path = `${mount}/cert/${serial}`;
+  const reply = await session.request('GET', path, undefined, options);
+  if (reply.status !== 200 && reply.status !== 404) throw refusal('the server', `GET ${path}`, reply);
+  return Number(payloadOf(reply)['revocation_time']) > 0;
+}
+
+/** Revokes a certificate by its own key, which needs no power over other certificates, and wipes the key. Throws only bugs. */
+export async function revokeCertificate(
+  session: Asker,
+  { mount, role }: RoleRequest,
+  { certificate, key, serial, expiresAt }: IssuedCertificate,
+  timeoutMs: number,
+): Promise<Revocation> {
+  const attempt = async (options: CallOptions): Promise<RevokedFact> => {
+    if (expiresAt < Date.now()) return 'expired';
+    const path = `${mount}/revoke-with-key`;
+    const reply = await session.request('POST', path, { certificate, private_key: key }, options);
+    if (await isCertificateRevoked(session, mount, serial, options)) return true;
+    if ([403, 404, 405].includes(reply.status) && !isTokenRejected(reply)) return 'not-allowed';
+    if (reply.status !== 200) throw refusal('the server', `POST ${path}`, reply);
+    throw new QuorateError('server-error', 'the server does not show it as revoked');
+  };
+  try {
+    const subject = `the certificate ${serial} of ${role}`;
+    const revocation = describeRevocation(
+      { subject, facts: { serial }, expiresAt },
+      await revokeAndVerify(attempt, { timeoutMs }),
+    );
+    return { ...revocation, facts: { certificates: [revocation.facts] } };
+  } finally {
+    key.wipe();
+  }
+}

@@ -1,0 +1,95 @@
+import { X509Certificate } from 'node:crypto';
+import { join } from 'node:path';
+import { QuorateError } from '../../core/errors.ts';
+import type { CallOptions } from '../../vault/peer.ts';
+import { lifetimeUntil, type Provider, type Revocation } from '../credential.ts';
+import { IdempotencyKey, issueOnce } from '../idempotency.ts';
+import type { ProviderContext } from '../provider-context.ts';
+import { readSetting, readVariableSetting, type RoleRequest } from '../role-request.ts';
+import { assertNotExpired, isInFirstHalf } from './validity.ts';
+import {
+  commonNameHint,
+  isCertificateRevoked,
+  issueCertificate,
+  type IssuedCertificate,
+  parseCertificate,
+  revokeCertificate,
+} from './pki-certificate.ts';
+
+/** Provides a TLS certificate and its key, in files or variables. @throws QuorateError `usage`. */
+export function pkiProvider(spec: RoleRequest, context: ProviderContext): Provider {
+  const { mount, role } = spec;
+  const { session } = context.login;
+  const form = readSetting(spec, 'as') ?? 'files';
+  if (form !== 'files' && form !== 'variables') {
+    throw new QuorateError('usage', '--cert gives the certificate as=files (default) or as=variables');
+  }
+  const suffix = form === 'files' ? '_FILE' : '';
+  const parts = [
+    [readVariableSetting(spec, 'certificate') ?? `TLS_CERT${suffix}`, 'cert.pem'],
+    [readVariableSetting(spec, 'key') ?? `TLS_KEY${suffix}`, 'key.pem'],
+    [readVariableSetting(spec, 'ca') ?? `TLS_CA${suffix}`, 'ca.pem'],
+  ] as const;
+  const key = IdempotencyKey.forRole(session, spec, context.idempotencyKey);
+  const revoke = (issued: IssuedCertificate): Promise<Revocation> =>
+    revokeCertificate(session, spec, issued, context.revokeTimeoutMs);
+
+  const issueChecked = async (options: CallOptions): Promise<IssuedCertificate> => {
+    const issued = await issueCertificate(session, spec, options);
+    try {
+      assertNotExpired(`${mount}/${role}`, issued.expiresAt);
+      // A role may need no name and still set a subject, so only the certificate shows whether it has one.
+      const { subject, subjectAltName } = new X509Certificate(issued.certificate);
+      if ([subject, subjectAltName].some(Boolean)) return issued;
+      throw new QuorateError('usage', `the role ${role} gives no name to a certificate`, {
+        hint: commonNameHint(spec),
+      });
+    } catch (error) {
+      await revoke(issued);
+      throw error;
+    }
+  };
+  let path: string | undefined;
+
+  return async ({ previous, ...options }) => {
+    const folder = form === 'files' ? await context.folder() : undefined;
+    path ??= folder?.reserve('tls');
+    const reserved = path ?? '';
+    const issued = await issueOnce<IssuedCertificate>(key, {
+      async restore({ certificate, chain, key: pem }) {
+        if (previous !== undefined) return undefined;
+        if (typeof certificate !== 'string' || typeof chain !== 'string' || typeof pem !== 'string') return undefined;
+        const stored = parseCertificate({ certificate, chain, key: pem });
+        if (isInFirstHalf(stored) && !(await isCertificateRevoked(session, mount, stored.serial, options)))
+          return stored;
+        stored.key.wipe();
+        return undefined;
+      },
+      claim: () => ({ issue: () => issueChecked(options) }),
+      serialize: ({ certificate, chain, key: secret }) => ({ certificate, chain, key: secret.exposeText() }),
+      discard: revoke,
+    });
+    const texts = {
+      'cert.pem': issued.certificate + issued.chain,
+      'key.pem': issued.key.exposeText(),
+      'ca.pem': issued.chain,
+    };
+    return {
+      kind: 'certificate',
+      name: `${mount}/${role}`,
+      delivery: folder === undefined ? 'variables' : 'refreshed',
+      variables: new Map(
+        parts.map(([name, file]) => [name, folder === undefined ? texts[file] : join(reserved, file)]),
+      ),
+      secrets: [texts['key.pem']],
+      lifetime: lifetimeUntil(issued.expiresAt),
+      install: async () => folder?.write(reserved, texts),
+      check: async (signal) =>
+        (await isCertificateRevoked(session, mount, issued.serial, { signal })) ? 'revoked' : 'current',
+      async revoke({ isLast }) {
+        const [revocation] = await Promise.all([revoke(issued), isLast ? key?.clear() : undefined]);
+        return revocation;
+      },
+    };
+  };
+}

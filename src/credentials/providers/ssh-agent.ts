@@ -1,0 +1,86 @@
+import { type ChildProcess, spawn } from 'node:child_process';
+import { existsSync } from 'node:fs';
+import { symlink, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
+import { QuorateError } from '../../core/errors.ts';
+import type { RunProgram } from '../../core/programs/run.ts';
+import type { Secret } from '../../core/secret.ts';
+
+const INSTALL = 'Install OpenSSH (Debian: apt-get install openssh-client).';
+/** Who fails is noticed at once: this is for machines that are very busy. */
+const READY = 30_000;
+const STEP = 2;
+
+/** `ssh-add` looks for a certificate beside the file of a key, and here that file is a pipe: the key is never on disk. */
+const ADD = 'cat | ssh-add -q -t "$1" "$0"';
+
+/** An ssh-agent for one program. It ends with quorate, however that ends. */
+export class PrivateAgent {
+  /** For SSH_AUTH_SOCK. */
+  readonly socket: string;
+  readonly #folder: string;
+  readonly #run: RunProgram;
+  readonly #keeper: ChildProcess;
+  #number = 0;
+
+  private constructor(folder: string, run: RunProgram, keeper: ChildProcess) {
+    this.socket = join(folder, 'agent');
+    this.#folder = folder;
+    this.#run = run;
+    this.#keeper = keeper;
+  }
+
+  /** @param folder of mode 0700. @throws QuorateError `program-missing`, `program-failed`. */
+  static async start(folder: string, run: RunProgram, path: string): Promise<PrivateAgent> {
+    // In the foreground, and ended by a shell that reads until quorate has ended.
+    const script =
+      'command -v ssh-agent >/dev/null || exit; ssh-agent -D -a "$0" >/dev/null 2>&1 & cat >/dev/null; kill $!; wait $!';
+    const keeper = spawn('sh', ['-c', script, join(folder, 'agent')], {
+      stdio: ['pipe', 'ignore', 'ignore'],
+      detached: true,
+      env: { PATH: path },
+    });
+    keeper.on('error', () => undefined);
+    keeper.stdin.on('error', () => undefined);
+    const agent = new PrivateAgent(folder, run, keeper);
+    const until = Date.now() + READY;
+    while (!existsSync(agent.socket)) {
+      if (keeper.pid === undefined || keeper.exitCode !== null || Date.now() > until) {
+        await agent.stop();
+        throw new QuorateError('program-failed', 'ssh-agent does not start', { hint: INSTALL });
+      }
+      await pause(STEP);
+    }
+    return agent;
+  }
+
+  /** Adds a key with its certificate, for so many seconds. @throws QuorateError `program-failed`. */
+  async add(key: Secret, certificate: string, seconds: number): Promise<void> {
+    const file = join(this.#folder, `key-${(this.#number += 1)}`);
+    await symlink('/dev/stdin', file);
+    await writeFile(`${file}-cert.pub`, certificate, { flag: 'wx', mode: 0o600 });
+    await this.#run({
+      program: 'sh',
+      args: ['-c', ADD, file, String(Math.max(1, Math.floor(seconds)))],
+      stdin: key,
+      env: { SSH_AUTH_SOCK: this.socket },
+      timeout: 30_000,
+      hint: INSTALL,
+    });
+  }
+
+  /** Ends it, and with it the keys. @returns whether it has ended. */
+  async stop(): Promise<boolean> {
+    const { exitCode, signalCode } = this.#keeper;
+    if (this.#keeper.pid === undefined || exitCode !== null || signalCode !== null) return !existsSync(this.socket);
+    const ended = new Promise<void>((resolve) => {
+      this.#keeper.once('exit', () => {
+        resolve();
+      });
+    });
+    this.#keeper.stdin?.end();
+    await Promise.race([ended, pause(READY, undefined, { ref: false })]);
+    return !existsSync(this.socket);
+  }
+}

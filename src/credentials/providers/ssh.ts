@@ -1,0 +1,89 @@
+import type { RunProgram } from '../../core/programs/run.ts';
+import { Secret } from '../../core/secret.ts';
+import { type IssueOptions, lifetimeUntil, type Provider } from '../credential.ts';
+import { IdempotencyKey, issueOnce } from '../idempotency.ts';
+import type { ProviderContext } from '../provider-context.ts';
+import type { RoleRequest } from '../role-request.ts';
+import type { PrivateAgent } from './ssh-agent.ts';
+import { inspectSshCertificate, type SignedKey, signNewKey, type SshCertificateDetails } from './ssh-certificate.ts';
+import { assertNotExpired, isInFirstHalf } from './validity.ts';
+
+interface SshTools {
+  readonly run: RunProgram;
+  /** Starts the program's agent at the first call. */
+  readonly agent: () => Promise<PrivateAgent>;
+}
+
+type Identity = SignedKey & SshCertificateDetails & { readonly role: string };
+
+/** Provides SSH certificates in a private agent. They cannot be revoked, but their keys end with the agent. */
+export function sshProvider(
+  specs: readonly RoleRequest[],
+  { run, agent }: SshTools,
+  context: ProviderContext,
+): Provider {
+  const { session } = context.login;
+  const roles = specs.map((spec) => ({ spec, key: IdempotencyKey.forRole(session, spec, context.idempotencyKey) }));
+
+  const issue = async (
+    { spec, key }: (typeof roles)[number],
+    { previous, ...options }: IssueOptions,
+  ): Promise<Identity> => {
+    const role = `${spec.mount}/${spec.role}`;
+    const inspect = async (signed: SignedKey): Promise<Identity> => ({
+      role,
+      ...signed,
+      ...(await inspectSshCertificate(run, signed.certificate)),
+    });
+    const identity = await issueOnce<Identity>(key, {
+      async restore({ key: pem, certificate }) {
+        if (previous !== undefined || typeof pem !== 'string' || typeof certificate !== 'string') return undefined;
+        const stored = await inspect({ key: Secret.fromText(pem), certificate });
+        return isInFirstHalf(stored) ? stored : undefined;
+      },
+      claim: () => ({ issue: async () => inspect(await signNewKey(session, spec, options)) }),
+      serialize: ({ certificate, key: secret }) => ({ certificate, key: secret.exposeText() }),
+      discard({ key: secret }) {
+        secret.wipe();
+        return Promise.resolve();
+      },
+    });
+    assertNotExpired(role, identity.expiresAt);
+    return identity;
+  };
+
+  return async (options) => {
+    const [running, ...identities] = await Promise.all([agent(), ...roles.map((role) => issue(role, options))]);
+    const wipe = (): void => {
+      for (const { key } of identities) key.wipe();
+    };
+    return {
+      kind: 'ssh',
+      name: identities.map(({ role }) => role).join(', '),
+      delivery: 'refreshed',
+      variables: new Map([['SSH_AUTH_SOCK', running.socket]]),
+      secrets: [],
+      lifetime: lifetimeUntil(Math.min(...identities.map(({ expiresAt }) => expiresAt))),
+      async install() {
+        // The agent drops each key when its certificate expires.
+        for (const { key, certificate, expiresAt } of identities)
+          await running.add(key, certificate, (expiresAt - Date.now()) / 1000);
+        wipe();
+      },
+      async revoke({ isLast }) {
+        wipe();
+        const certificates = identities.map(({ role, serial, expiresAt }) => ({
+          role,
+          serial,
+          expires: new Date(expiresAt).toISOString(),
+        }));
+        // The last credential's entry covers the agent, and so the earlier keys.
+        if (!isLast) return { state: 'proved', facts: { certificates }, left: [] };
+        const [isGone] = await Promise.all([running.stop(), ...roles.map(async ({ key }) => key?.clear())]);
+        if (isGone) return { state: 'proved', facts: { certificates, agent: 'gone' }, left: [] };
+        const left = ["the program's ssh-agent is still running: its key works until its certificate expires"];
+        return { state: 'failed', facts: { certificates, agent: 'unknown' }, left };
+      },
+    };
+  };
+}

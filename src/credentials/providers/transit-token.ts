@@ -1,0 +1,133 @@
+import { QuorateError } from '../../core/errors.ts';
+import { Secret } from '../../core/secret.ts';
+import type { CallOptions, ClusterSession, Reply } from '../../vault/peer.ts';
+import { refusal } from '../../vault/refusal.ts';
+import { readAuth } from '../../vault/responses.ts';
+import {
+  isTokenSubstituted,
+  renewSelf,
+  requestSelf,
+  revokeSelf,
+  type TokenSession,
+  tryRevokeSelf,
+} from '../../vault/tokens.ts';
+import { tokenSubstituted } from '../child-token.ts';
+import type { Revocation } from '../credential.ts';
+import { describeRevocation, revokeAndVerify, type RevokedFact } from '../revoke.ts';
+
+/** A token that can use one transit key. */
+export interface KeyToken {
+  readonly secret: Secret;
+  readonly session: ClusterSession;
+  /** Milliseconds since 1970, at the time of issuance. */
+  readonly expiresAt: number;
+  /** Whether it has reached its maximum TTL. */
+  readonly isFinal: boolean;
+}
+
+/** Returns the name of the policy and of the token role that `quorate access setup` creates for a key. */
+export const keyRole = (mount: string, key: string): string => `quorate-key.${mount.replaceAll('/', '.')}.${key}`;
+
+/** Short, because a token whose reply is lost is never renewed or revoked. This makes the request repeatable. */
+const INITIAL_TTL = '30s';
+
+export function closeKeyToken({ secret, session }: Pick<KeyToken, 'secret' | 'session'>): void {
+  session.close();
+  secret.wipe();
+}
+
+/** Renews a token to `ttlMs`. @returns undefined if the server rejects it. @throws QuorateError `usage` behind a forcing agent. */
+export async function openKeyToken(
+  parent: TokenSession,
+  text: string,
+  ttlMs: number,
+  options: CallOptions,
+): Promise<KeyToken | undefined> {
+  const secret = Secret.fromText(text);
+  const session = parent.withToken(secret);
+  let token: KeyToken | undefined;
+  try {
+    // The program would act with all of the agent's policies.
+    if (isTokenSubstituted(await requestSelf(session, options))) throw tokenSubstituted('--transit');
+    const sentAt = Date.now();
+    const renewal = await renewSelf(session, ttlMs, options);
+    if (renewal.ttlMs > 0) token = { secret, session, expiresAt: sentAt + renewal.ttlMs, isFinal: renewal.isFinal };
+    return token;
+  } finally {
+    if (token === undefined) closeKeyToken({ secret, session });
+  }
+}
+
+/** @throws QuorateError `denied`, `preflight-failed` (the token role grants more), `server-response`; as `openKeyToken`. */
+export async function createKeyToken(
+  parent: TokenSession,
+  mount: string,
+  key: string,
+  ttlMs: number,
+  options: CallOptions,
+): Promise<KeyToken> {
+  const role = keyRole(mount, key);
+  const path = `auth/token/create/${role}`;
+  const body = { ttl: INITIAL_TTL, display_name: 'quorate-exec' };
+  const reply = await parent.request('POST', path, body, { ...options, repeatable: true });
+  if (reply.status !== 200) throw refusal('the server', `POST ${path}`, reply, explainRefusal(reply, path));
+  const auth = readAuth(reply.body);
+  if (auth === undefined) throw new QuorateError('server-response', `${path} answered without a token`);
+  try {
+    const others = auth.policies.filter((policy) => policy !== role);
+    if (others.length > 0) {
+      throw new QuorateError('preflight-failed', `a token for ${key} could do more than use it: ${others.join(', ')}`, {
+        hint: `The token role ${role} was changed. Restore it with quorate access setup.`,
+      });
+    }
+    const token = await openKeyToken(parent, auth.token, ttlMs, options);
+    if (token !== undefined) return token;
+    throw new QuorateError(
+      'denied',
+      `the server creates a token for ${key}, and does not accept it from this machine`,
+      {
+        hint: 'It is for the networks in the file of quorate access setup: run this there, or add the network of this machine.',
+      },
+    );
+  } catch (error) {
+    const secret = Secret.fromText(auth.token);
+    const session = parent.withToken(secret);
+    await tryRevokeSelf(session, auth.accessor);
+    closeKeyToken({ secret, session });
+    throw error;
+  }
+}
+
+function explainRefusal({ errors }: Reply, path: string): string {
+  if (errors.some((line) => /unknown role/i.test(line))) {
+    return 'Name the key under encryption-keys in the file of quorate access setup, and run that.';
+  }
+  if (errors.some((line) => /batch token|restricted use token/i.test(line))) {
+    return 'Use an auth role that issues service tokens without a use limit: only these can create tokens.';
+  }
+  return `The login needs: path "${path}" { capabilities = ["update"] }`;
+}
+
+/** Revokes the token, verifies that, and wipes it. Throws only bugs. */
+export async function revokeKeyToken(key: string, token: KeyToken, timeoutMs: number): Promise<Revocation> {
+  const credential = { subject: `the token for ${key}`, expiresAt: token.expiresAt };
+  let wasAccepted = false;
+  const attempt = async (options: CallOptions): Promise<RevokedFact> => {
+    wasAccepted ||= (await requestSelf(token.session, options)).status === 200;
+    const result = await revokeSelf(token.session, undefined, options);
+    if (result === 'valid' || result === 'substituted')
+      throw new QuorateError('server-error', 'the server still accepts it');
+    if (wasAccepted) return true;
+    if (Date.now() > token.expiresAt) return 'expired';
+    // The server rejects a valid token from another network in the same words.
+    throw new QuorateError('denied', 'the server does not accept it from here any more');
+  };
+  const revocation = describeRevocation(credential, await revokeAndVerify(attempt, { timeoutMs }));
+  closeKeyToken(token);
+  if (revocation.state !== 'failed') return revocation;
+  const recheck = (): Promise<Revocation> =>
+    Promise.resolve(
+      Date.now() > credential.expiresAt ? describeRevocation(credential, { result: 'expired' }) : revocation,
+    );
+  return { ...revocation, recheck };
+}

@@ -1,0 +1,22 @@
+import { QuorateError } from '../../core/errors.ts';
+
+/** A certificate's validity, in milliseconds since 1970. */
+export interface Validity {
+  readonly validFrom: number;
+  readonly expiresAt: number;
+}
+
+/** Whether a stored certificate is fresh enough for a repeated job. */
+export const isInFirstHalf = ({ validFrom, expiresAt }: Validity): boolean => Date.now() < (validFrom + expiresAt) / 2;
+
+/** @throws QuorateError `server-response` for a new certificate that has already expired by the local clock. */
+export function assertNotExpired(role: string, expiresAt: number): void {
+  if (expiresAt > Date.now()) return;
+  throw new QuorateError(
+    'server-response',
+    `the new certificate of ${role} expired at ${new Date(expiresAt).toISOString()}`,
+    {
+      hint: "Use a longer ttl, and compare this machine's clock with the server's.",
+    },
+  );
+}

@@ -1,0 +1,106 @@
+import { rethrowBug } from '../core/errors.ts';
+import { backoffDelay, type Clock, systemClock } from '../core/retry.ts';
+import type { CallOptions } from '../vault/peer.ts';
+import type { Renewal } from '../vault/tokens.ts';
+
+interface RenewerOptions {
+  /** For messages, such as `the lease of database/app-read`. */
+  readonly subject: string;
+  /** Milliseconds since 1970; Infinity if it is not known yet. */
+  readonly expiresAt: number;
+  /** Default: half of the remaining time. Infinity: never. */
+  readonly firstDelayMs?: number;
+  readonly renew: (options: CallOptions) => Promise<Renewal>;
+  readonly warn: (text: string) => void;
+  readonly clock?: Clock;
+}
+
+const BACKOFF = { firstDelayMs: 500, maxDelayMs: 10_000 };
+const MIN_INTERVAL_MS = 250;
+const REQUEST_TIMEOUT_MS = 10_000;
+/** The server counts in whole seconds, so a smaller extension is rounding. */
+const MIN_EXTENSION_MS = 1_500;
+
+/** Renews a token or a lease at half of its TTL. Failures are reported and retried until the server's answer is final. */
+export class Renewer {
+  /** Milliseconds since 1970. */
+  expiresAt: number;
+  /** Whether the expiry has stopped moving. */
+  isCapped: boolean;
+  renewals = 0;
+
+  readonly #options: RenewerOptions;
+  readonly #clock: Clock;
+  readonly #stopping = new AbortController();
+  #dueAt: number;
+  #failures = 0;
+  #reported = '';
+  #pending: Promise<void> | undefined;
+
+  constructor(options: RenewerOptions) {
+    this.#options = options;
+    this.#clock = options.clock ?? systemClock;
+    this.expiresAt = options.expiresAt;
+    this.#dueAt = this.#clock.now() + (options.firstDelayMs ?? this.#halfOfRemaining());
+    this.isCapped = this.#dueAt === Infinity;
+    void this.#run();
+  }
+
+  /** Renews now, or joins a renewal in progress. Throws only bugs. */
+  renew(): Promise<void> {
+    if (!this.#isActive()) return Promise.resolve();
+    return (this.#pending ??= this.#attempt().finally(() => (this.#pending = undefined)));
+  }
+
+  /** Stops renewing. @param expiresAt the final expiry, if the caller knows it. */
+  stop(expiresAt?: number): void {
+    this.#stopping.abort();
+    if (expiresAt === undefined) return;
+    this.expiresAt = expiresAt;
+    this.isCapped = true;
+  }
+
+  #isActive(): boolean {
+    return this.#dueAt !== Infinity && !this.#stopping.signal.aborted;
+  }
+
+  #halfOfRemaining(): number {
+    return Math.max(MIN_INTERVAL_MS, (this.expiresAt - this.#clock.now()) / 2);
+  }
+
+  async #run(): Promise<void> {
+    while (this.#isActive()) {
+      const delayMs = this.#dueAt - this.#clock.now();
+      // Timers stand still while a machine is suspended, and leases do not.
+      await (delayMs > 0
+        ? this.#clock.sleep(Math.min(delayMs, BACKOFF.maxDelayMs), this.#stopping.signal)
+        : this.renew());
+    }
+  }
+
+  async #attempt(): Promise<void> {
+    const { subject, renew, warn } = this.#options;
+    const sentAt = this.#clock.now();
+    try {
+      const { ttlMs, isFinal } = await renew({ timeout: REQUEST_TIMEOUT_MS, signal: this.#stopping.signal });
+      if (!this.#isActive()) return;
+      const wasDue = sentAt >= this.#dueAt;
+      this.isCapped ||=
+        isFinal || (wasDue && this.expiresAt !== Infinity && sentAt + ttlMs < this.expiresAt + MIN_EXTENSION_MS);
+      this.expiresAt = sentAt + ttlMs;
+      this.#dueAt = isFinal ? Infinity : this.#clock.now() + this.#halfOfRemaining();
+      if (ttlMs > 0) this.renewals += 1;
+      [this.#failures, this.#reported] = [0, ''];
+    } catch (error) {
+      rethrowBug(error);
+      if (!this.#isActive()) return;
+      if (error.message !== this.#reported) warn(`${subject} could not be renewed: ${error.message}`);
+      this.#reported = error.message;
+      this.#failures += 1;
+      const remainingMs = this.expiresAt - this.#clock.now();
+      // Several attempts must fit into the remaining time.
+      const limitMs = remainingMs > 0 ? Math.max(MIN_INTERVAL_MS, remainingMs / 8) : Infinity;
+      this.#dueAt = this.#clock.now() + Math.min(backoffDelay(BACKOFF, this.#failures), limitMs);
+    }
+  }
+}

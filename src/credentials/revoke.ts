@@ -1,0 +1,157 @@
+import { isQuorateError, QuorateError, rethrowBug } from '../core/errors.ts';
+import { retry } from '../core/retry.ts';
+import type { CallOptions } from '../vault/peer.ts';
+import type { Asker } from '../vault/versioned.ts';
+import type { Revocation } from './credential.ts';
+import { leaseRefusal, lookUpLease } from './lease.ts';
+
+export interface RevokeLimits {
+  /** The time for all attempts together. */
+  readonly timeoutMs: number;
+  readonly onError?: ((error: QuorateError) => void) | undefined;
+}
+
+/** A backend may hang, and the next attempt may find it responding. */
+const MAX_REQUEST_MS = 15_000;
+const MIN_REQUEST_MS = 1_000;
+
+/**
+ * Repeats a revocation until it is verified, cannot succeed, or the time is over. Throws only bugs.
+ * @param attempt revokes and verifies; throws QuorateError if the credential is not known to be revoked.
+ */
+export async function revokeAndVerify<T>(
+  attempt: (options: CallOptions) => Promise<T>,
+  { timeoutMs, onError }: RevokeLimits,
+  isFinal: (error: QuorateError) => boolean = ({ code }) => code === 'denied',
+): Promise<{ readonly result: T; readonly tries: number } | { readonly error: QuorateError }> {
+  let tries = 0;
+  try {
+    const result = await retry(
+      (remainingMs) => {
+        tries += 1;
+        return attempt({ timeout: Math.min(MAX_REQUEST_MS, Math.max(MIN_REQUEST_MS, remainingMs)), repeatable: true });
+      },
+      { timeoutMs, firstDelayMs: 250, maxDelayMs: 5_000, retryError: (error) => !isFinal(error), onError },
+    );
+    return { result, tries };
+  } catch (error) {
+    rethrowBug(error);
+    return { error };
+  }
+}
+
+/** A credential that expires by itself if its revocation fails. */
+interface Expiring {
+  /** For messages, such as `the token for payments`. */
+  readonly subject: string;
+  readonly facts?: Revocation['facts'];
+  /** Milliseconds since 1970. */
+  readonly expiresAt: number;
+}
+
+/** The values of `revoked` in a receipt, except `unknown`. */
+export type RevokedFact = true | 'expired' | 'expires' | 'not-allowed';
+
+/** Describes the outcome of `revokeAndVerify` for the receipt. */
+export function describeRevocation(
+  credential: Expiring,
+  outcome: { readonly result: RevokedFact } | { readonly error: QuorateError },
+): Revocation {
+  const { subject, facts, expiresAt } = credential;
+  const expires = new Date(expiresAt).toISOString();
+  if ('error' in outcome) {
+    return {
+      state: 'failed',
+      facts: { ...facts, expires, revoked: 'unknown' },
+      left: [`could not confirm that ${subject} is revoked: ${outcome.error.message}. It expires at ${expires}`],
+    };
+  }
+  const described = { ...facts, expires, revoked: outcome.result };
+  if (outcome.result === true || outcome.result === 'expired') return { state: 'proved', facts: described, left: [] };
+  return { state: 'expires', facts: described, left: [`${subject} cannot be revoked, and is valid until ${expires}`] };
+}
+
+export interface Revoked {
+  /** RFC 3339, by the local clock. */
+  readonly at: string;
+  readonly tries: number;
+}
+
+export interface Unrevoked {
+  /** `refused`: the backend keeps refusing. `denied`: no token may revoke the lease. `late`: the time is over. */
+  readonly why: 'refused' | 'denied' | 'late';
+  readonly error: QuorateError;
+}
+
+export interface LeaseRevokeOptions extends RevokeLimits {
+  /** Recognises the error of a backend that will refuse again. */
+  readonly isRefusal?: ((message: string) => boolean) | undefined;
+}
+
+const MAX_REFUSALS = 2;
+const QUEUE_TIMEOUT_MS = 2_000;
+
+/**
+ * Revokes a lease synchronously, and verifies that the server no longer has it. Throws only bugs.
+ * @param sessions are tried in turn: the lease's own token may have ended, and the lease with it.
+ */
+export async function revokeLease(
+  sessions: readonly Asker[],
+  id: string,
+  { timeoutMs, onError, isRefusal = () => false }: LeaseRevokeOptions,
+): Promise<Revoked | Unrevoked> {
+  let refusals = 0;
+  let permitted: Asker | undefined;
+  const attempt = async (options: CallOptions): Promise<void> => {
+    for (const session of sessions) {
+      permitted = session;
+      try {
+        await revokeLeaseOnce(session, id, options);
+        return;
+      } catch (error) {
+        if (!isQuorateError(error, 'denied') || session === sessions.at(-1)) throw error;
+      }
+    }
+    throw new QuorateError('bug', 'a lease was to be revoked without a token');
+  };
+  const report = (error: QuorateError): void => {
+    if (refusals === 0) onError?.(error);
+  };
+  const outcome = await revokeAndVerify(attempt, { timeoutMs, onError: report }, ({ code, message }) => {
+    refusals = isRefusal(message) ? refusals + 1 : 0;
+    return code === 'denied' || refusals === MAX_REFUSALS;
+  });
+  if ('result' in outcome) return { at: new Date().toISOString(), tries: outcome.tries };
+  const { error } = outcome;
+  if (error.code === 'server-error') {
+    // The server then retries by itself for some minutes, and lists the lease as overdue.
+    const options = { timeout: QUEUE_TIMEOUT_MS, repeatable: true };
+    await permitted?.request('POST', 'sys/leases/revoke', { lease_id: id, sync: false }, options).catch(rethrowBug);
+  }
+  return { why: error.code === 'denied' ? 'denied' : refusals > 0 ? 'refused' : 'late', error };
+}
+
+async function revokeLeaseOnce(session: Asker, id: string, options: CallOptions): Promise<void> {
+  const reply = await session.request('POST', 'sys/leases/revoke', { lease_id: id, sync: true }, options);
+  // The look-up decides, whatever the reply was.
+  if ((await lookUpLease(session, id, options)) === undefined) return;
+  if (reply.status >= 400) throw leaseRefusal('revoke', reply);
+  throw new QuorateError('server-error', 'the server accepted the revocation, but still has the lease');
+}
+
+/** The server revokes a token's leases in the background, and backs off for longer than this after a failure. */
+const BACKGROUND_REVOCATION_MS = 10_000;
+
+/** Waits until the server has revoked the lease of a revoked token. Throws only bugs. */
+export async function awaitLeaseRevoked(session: Asker, id: string, timeoutMs: number): Promise<Revoked | Unrevoked> {
+  const outcome = await revokeAndVerify(
+    async (options) => {
+      if ((await lookUpLease(session, id, options)) === undefined) return;
+      const message = 'the server has not yet revoked the lease after its token was revoked, and keeps trying';
+      throw new QuorateError('server-error', message);
+    },
+    { timeoutMs: Math.min(timeoutMs, BACKGROUND_REVOCATION_MS) },
+  );
+  if ('result' in outcome) return { at: new Date().toISOString(), tries: outcome.tries };
+  return { why: outcome.error.code === 'denied' ? 'denied' : 'late', error: outcome.error };
+}

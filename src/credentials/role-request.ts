@@ -1,0 +1,64 @@
+import { QuorateError } from '../core/errors.ts';
+import { VARIABLE } from './selector.ts';
+
+/** A role of a secrets engine, and what is asked of it. */
+export interface RoleRequest {
+  readonly mount: string;
+  readonly role: string;
+  /** Each may be given several times. */
+  readonly settings: ReadonlyMap<string, readonly string[]>;
+}
+
+interface Shape {
+  /** Such as `--cert`. */
+  readonly option: string;
+  /** Where the role has no mount in front of it. */
+  readonly mount: string;
+  readonly settings: readonly string[];
+  /** The settings that may be given several times. */
+  readonly lists?: readonly string[];
+  readonly example: string;
+}
+
+/** `web,common-name=app.internal,ttl=1h`, or `team/pki/web,...`: as `--login` has it. @throws QuorateError `usage`. */
+export function parseRole(
+  text: string,
+  { option, mount: usual, settings: known, lists = [], example }: Shape,
+  warn?: (text: string) => void,
+): RoleRequest {
+  const [place = '', ...parts] = splitAtCommas(text);
+  const [, mount = usual, role = ''] = /^(?:(.+)\/)?([A-Za-z0-9_][A-Za-z0-9_.-]*)$/.exec(place) ?? [];
+  const hint = `For example ${option} ${example}${known.length === 0 ? '' : `. Settings: ${known.join(', ')}`}`;
+  if (role === '' || !mount.split('/').every((part) => part !== '' && !/^\.\.?$|\p{C}/u.test(part))) {
+    throw new QuorateError('usage', `${option} takes a role, with the engine's mount in front where it has another`, {
+      hint,
+    });
+  }
+  const settings = new Map<string, string[]>();
+  for (const part of parts) {
+    const [, name, value] = /^([a-z-]+)=(.+)$/.exec(part) ?? [];
+    if (name === undefined || value === undefined || !known.includes(name)) {
+      throw new QuorateError('usage', `${option} takes ROLE,NAME=VALUE,... with settings that it knows`, { hint });
+    }
+    if (settings.has(name) && !lists.includes(name))
+      warn?.(`${option} ${role} has ${name} more than once: the last one is used`);
+    settings.set(name, [...(settings.get(name) ?? []), value]);
+  }
+  return { mount, role, settings };
+}
+
+/** A `target` keeps its commas, which separate PostgreSQL hosts. */
+function splitAtCommas(text: string): readonly string[] {
+  return text.split(/,(?=[a-z-]+=)/).flatMap((part) => (part.startsWith('target=') ? [part] : part.split(',')));
+}
+
+export const readSetting = ({ settings }: RoleRequest, name: string): string | undefined => settings.get(name)?.at(-1);
+
+/** Reads a setting that names a variable. @throws QuorateError `usage`. */
+export function readVariableSetting(spec: RoleRequest, name: string): string | undefined {
+  const value = readSetting(spec, name);
+  if (value === undefined || VARIABLE.test(value)) return value;
+  throw new QuorateError('usage', `the setting ${name} of ${spec.role} is not the name of a variable`, {
+    hint: 'A name consists of letters, digits and underscores.',
+  });
+}

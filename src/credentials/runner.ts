@@ -1,0 +1,311 @@
+import { setMaxListeners } from 'node:events';
+import { isQuorateError, QuorateError, rethrowBug } from '../core/errors.ts';
+import type { Job, JobEnd } from '../core/programs/job.ts';
+import { type Clock, systemClock } from '../core/retry.ts';
+import type { JobCredential, Provider } from './credential.ts';
+import { ExpiryGuard, MIN_STOP_MS } from './expiry-guard.ts';
+import { Program, STOP_GRACE_MS, STOP_SIGNALS } from './program.ts';
+import { type ReplacementPolicy, Slot, type SlotReport } from './slot.ts';
+
+export interface RunRequest {
+  readonly providers: readonly Provider[];
+  readonly policy: ReplacementPolicy;
+  /** Checks that the program can be given these credentials. @returns a function that starts it. */
+  readonly prepare: (credentials: readonly JobCredential[]) => Promise<() => Promise<Job>>;
+  /** Called before the program can see the values. */
+  readonly mask: (secrets: readonly string[]) => Promise<void>;
+  /** Runs after the program has exited, while signals are still passed on. */
+  readonly afterExit?: ((job: Job, end: JobEnd) => Promise<void>) | undefined;
+  readonly takeSignals: (handler: (signal: NodeJS.Signals) => void) => () => void;
+  /** Aborted by a signal before the program starts, and when the run ends. */
+  readonly cancelling: AbortController;
+  /** The time after a stop signal at which the program is killed, if quorate itself will be killed soon after. */
+  readonly killAfterMs?: number | undefined;
+  readonly warn: (text: string) => void;
+  readonly say: (text: string) => void;
+  readonly clock?: Clock;
+}
+
+export interface RunResult {
+  readonly program: JobEnd;
+  /** RFC 3339. */
+  readonly ended: string;
+  /** In the order of the providers. */
+  readonly reports: readonly SlotReport[];
+}
+
+/** Renewals move expiry times without notice, so the schedule is read again at this interval. */
+const TICK_MS = 1_000;
+
+/**
+ * Issues credentials, runs a program with them, replaces them as the policy says, and revokes them in every case.
+ * @throws QuorateError as the providers and `prepare`; `cancelled`; `lease-unrevoked` if the run failed and a revocation
+ *   was not confirmed either.
+ */
+export function runWithCredentials(request: RunRequest): Promise<RunResult> {
+  return new Runner(request).run();
+}
+
+interface Replacement {
+  readonly slot: Slot;
+  readonly next: JobCredential;
+}
+
+class Runner {
+  readonly #request: RunRequest;
+  readonly #clock: Clock;
+  readonly #slots: Slot[] = [];
+  /** Aborted when the program has exited for good, or is being terminated. */
+  readonly #ending = new AbortController();
+  readonly #earlySignals: NodeJS.Signals[] = [];
+  #waking = new AbortController();
+  #program: Program | undefined;
+  #isRestarting = false;
+  /** Whether the user has asked the program to stop, so that it must not be restarted. */
+  #isStopRequested = false;
+
+  constructor(request: RunRequest) {
+    this.#request = request;
+    this.#clock = request.clock ?? systemClock;
+    setMaxListeners(0, request.cancelling.signal, this.#ending.signal);
+  }
+
+  async run(): Promise<RunResult> {
+    const { takeSignals, afterExit, cancelling, warn } = this.#request;
+    const releaseSignals = takeSignals((signal) => {
+      this.#onSignal(signal);
+    });
+    try {
+      let program: Program;
+      let end: JobEnd;
+      try {
+        await this.#issueAll();
+        program = await this.#supervise(await this.#start(await this.#prepare([]), this.#credentials([])));
+        end = await program.ended;
+        await afterExit?.(program.job, end);
+      } catch (error) {
+        throw await this.#abort(error);
+      }
+      const ended = new Date().toISOString();
+      if (this.#slots.some(({ credential }) => credential.kind !== 'kv') && program.job.group.isRunning(false)) {
+        warn('the program has left processes running, whose credentials are revoked now');
+      }
+      return { program: end, ended, reports: await Promise.all(this.#slots.map((slot) => slot.end(end))) };
+    } finally {
+      cancelling.abort();
+      releaseSignals();
+    }
+  }
+
+  #onSignal(signal: NodeJS.Signals): void {
+    const program = this.#program;
+    if (program === undefined) {
+      if (!STOP_SIGNALS.has(signal) && signal !== 'SIGHUP') return;
+      this.#earlySignals.push(signal);
+      this.#request.cancelling.abort();
+      return;
+    }
+    program.forward(signal);
+    if (!STOP_SIGNALS.has(signal)) return;
+    // An interactive program may handle Ctrl-C and continue.
+    this.#isStopRequested ||= signal === 'SIGTERM' || this.#isRestarting;
+    const { killAfterMs } = this.#request;
+    if (killAfterMs === undefined) return;
+    const killAt = Date.now() + killAfterMs;
+    void program.after(killAfterMs / 2, () => {
+      program.stop(killAt, 'the job was cancelled, and the program is still running: killing it to revoke in time');
+    });
+  }
+
+  /** One failure does not interrupt the other requests: a credential can only be revoked once its reply has arrived. */
+  async #issueAll(): Promise<void> {
+    const { providers, policy, cancelling, warn } = this.#request;
+    const wake = (): void => {
+      this.#waking.abort();
+    };
+    const errors: unknown[] = [];
+    const credentials = await Promise.all(
+      providers.map((provider) =>
+        provider({ signal: cancelling.signal }).catch((error: unknown) => void errors.push(error)),
+      ),
+    );
+    for (const [index, provider] of providers.entries()) {
+      const credential = credentials[index];
+      if (credential !== undefined)
+        this.#slots.push(new Slot(provider, credential, { policy, clock: this.#clock, warn, wake }));
+    }
+    if (errors.length > 0) throw errors[0];
+  }
+
+  /** Stops the program and revokes everything after a failure. @returns the error to throw. */
+  async #abort(error: unknown): Promise<unknown> {
+    this.#program?.stop(Date.now() + STOP_GRACE_MS, 'the program has not stopped: killing it');
+    await this.#program?.ended;
+    const reports = await Promise.all(this.#slots.map((slot) => slot.end(undefined)));
+    const failed = reports.flatMap(({ revocations }) => revocations.filter(({ state }) => state === 'failed'));
+    if (failed.length === 0 || !isQuorateError(error)) return error;
+    this.#request.warn(error.message);
+    const left = failed.flatMap((revocation) => revocation.left).join('; ');
+    return new QuorateError('lease-unrevoked', `the program is not running, but ${left}`);
+  }
+
+  #credentials(replacements: readonly Replacement[]): readonly JobCredential[] {
+    return this.#slots.map((slot) => replacements.find((one) => one.slot === slot)?.next ?? slot.credential);
+  }
+
+  #prepare(replacements: readonly Replacement[]): Promise<() => Promise<Job>> {
+    return this.#request.prepare(this.#credentials(replacements));
+  }
+
+  async #install(credentials: readonly JobCredential[]): Promise<void> {
+    await this.#request.mask(credentials.flatMap(({ secrets }) => secrets));
+    // Nothing may still be writing files when a failure leads to their removal.
+    const outcomes = await Promise.allSettled(credentials.map(async (credential) => credential.install?.()));
+    for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
+  }
+
+  async #start(startJob: () => Promise<Job>, fresh: readonly JobCredential[]): Promise<Program> {
+    const { cancelling, warn } = this.#request;
+    await this.#install(fresh);
+    if (cancelling.signal.aborted) throw new QuorateError('cancelled', 'interrupted before the program was started');
+    const program = new Program(await startJob(), warn);
+    this.#program = program;
+    this.#isRestarting = false;
+    // These signals came too late to prevent the start.
+    for (const signal of this.#earlySignals.splice(0)) program.job.group.signal(signal);
+    if (this.#isStopRequested) program.forward('SIGTERM');
+    void program.job.ended.then(() => {
+      if (this.#program === program && !this.#isRestarting) this.#end();
+    });
+    return program;
+  }
+
+  /** @returns the program's last start, once it has exited. */
+  async #supervise(first: Program): Promise<Program> {
+    let program = first;
+    // A separate loop, because a replacement may wait for a server for longer than a credential lasts.
+    const guarding = this.#guardExpiries();
+    try {
+      while (!this.#ending.signal.aborted) {
+        const now = this.#clock.now();
+        const due = this.#slots.filter(({ dueAt }) => dueAt <= now);
+        if (due.length > 0) {
+          program = await this.#replace(program, due);
+          continue;
+        }
+        this.#waking = new AbortController();
+        await this.#clock.sleep(Math.min(TICK_MS, ...this.#slots.map(({ dueAt }) => dueAt - now)), this.#waking.signal);
+      }
+    } finally {
+      this.#ending.abort();
+      await guarding;
+    }
+    return program;
+  }
+
+  async #issueNext(slots: readonly Slot[]): Promise<readonly Replacement[]> {
+    const issued = await Promise.all(
+      slots.map(async (slot) => ({ slot, next: await slot.issueNext(this.#ending.signal) })),
+    );
+    return issued.flatMap(({ slot, next }) => (next === undefined ? [] : [{ slot, next }]));
+  }
+
+  #needsRestart({ slot, next }: Replacement): boolean {
+    if (slot.state !== 'changed') return slot.replacement === 'restart';
+    const { onExpiry, reloadSignal } = this.#request.policy;
+    const hasNewVariables = changedVariables(slot.credential, next).length > 0;
+    if (reloadSignal !== undefined) return hasNewVariables && onExpiry === 'restart';
+    return hasNewVariables || onExpiry !== 'replace';
+  }
+
+  async #replace(program: Program, due: readonly Slot[]): Promise<Program> {
+    const replacements = [...(await this.#issueNext(due))];
+    const restarts = replacements.some((one) => this.#needsRestart(one));
+    if (restarts) {
+      replacements.push(...(await this.#issueNext(this.#slots.filter((one) => !due.includes(one) && one.isNearlyDue))));
+    }
+    const reject = (cause?: string): Program => {
+      for (const { slot, next } of replacements) slot.reject(next, cause);
+      return program;
+    };
+    if (replacements.length === 0 || this.#ending.signal.aborted) return reject();
+    const fresh = replacements.map(({ next }) => next);
+    let startJob: (() => Promise<Job>) | undefined;
+    try {
+      // A value that cannot be passed on must not stop a working service.
+      if (restarts) startJob = await this.#prepare(replacements);
+      else await this.#install(fresh);
+    } catch (error) {
+      reject(isQuorateError(error) ? error.message : undefined);
+      rethrowBug(error);
+      return program;
+    }
+    if (this.#isEnding()) return reject();
+    if (startJob === undefined) {
+      this.#reload(program, replacements);
+      return program;
+    }
+
+    this.#isRestarting = true;
+    const expiresAt = Math.min(...replacements.map(({ slot }) => slot.expiresAt));
+    // A credential that has already ended is no reason to cut a graceful shutdown short.
+    const deadline = expiresAt > Date.now() ? expiresAt - MIN_STOP_MS : Infinity;
+    const killAt = Math.max(Math.min(deadline, Date.now() + STOP_GRACE_MS), Date.now() + MIN_STOP_MS);
+    program.stop(killAt, 'the program has not stopped: killing it');
+    await program.ended;
+    for (const { slot, next } of replacements) slot.replace(next, false);
+    if (this.#isStopRequested) {
+      this.#end();
+      return program;
+    }
+    const restarted = await this.#start(startJob, fresh);
+    this.#request.say(`the program was restarted with a new credential of ${listNames(fresh)}`);
+    return restarted;
+  }
+
+  #isEnding(): boolean {
+    return this.#ending.signal.aborted;
+  }
+
+  #reload(program: Program, replacements: readonly Replacement[]): void {
+    const { policy, warn, say } = this.#request;
+    const stale = replacements.flatMap(({ slot, next }) => changedVariables(slot.credential, next));
+    for (const { slot, next } of replacements) slot.replace(next, true);
+    if (policy.reloadSignal !== undefined) program.job.kill(policy.reloadSignal);
+    say(`the program has a new credential of ${listNames(replacements.map(({ next }) => next))}`);
+    if (stale.length === 0) return;
+    warn(`the running program keeps the old value of the variable ${stale.join(', ')}: only a restart can change it`);
+  }
+
+  async #guardExpiries(): Promise<void> {
+    const guard = new ExpiryGuard(this.#request.policy, this.#request.warn);
+    const { signal } = this.#ending;
+    while (!signal.aborted) {
+      const now = this.#clock.now();
+      for (const slot of this.#isRestarting ? [] : this.#slots) {
+        const killAt = guard.check(slot, now);
+        if (killAt === undefined) continue;
+        this.#program?.stop(killAt, 'the credential has expired, and the program is still running: killing it');
+        this.#end();
+        return;
+      }
+      const upcoming = this.#slots.flatMap(({ drainsAt, expiresAt }) => [drainsAt - now, expiresAt - now]);
+      await this.#clock.sleep(Math.min(TICK_MS, ...upcoming.filter((ms) => ms > 0)), signal);
+    }
+  }
+
+  /** Ends supervision: nothing is replaced or restarted from now on. */
+  #end(): void {
+    this.#ending.abort();
+    this.#waking.abort();
+  }
+}
+
+const listNames = (credentials: readonly JobCredential[]): string => credentials.map(({ name }) => name).join(', ');
+
+function changedVariables(
+  { variables: before }: JobCredential,
+  { variables: after }: JobCredential,
+): readonly string[] {
+  return [...new Set([...before.keys(), ...after.keys()])].filter((name) => before.get(name) !== after.get(name));
+}

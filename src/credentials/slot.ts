@@ -1,0 +1,231 @@
+import { showDuration } from '../core/duration.ts';
+import { rethrowBug } from '../core/errors.ts';
+import type { JobEnd } from '../core/programs/job.ts';
+import { backoffDelay, type Clock } from '../core/retry.ts';
+import type { CredentialState, JobCredential, Provider, Revocation } from './credential.ts';
+
+/** The user's choices for credentials that change or expire. */
+export interface ReplacementPolicy {
+  readonly onExpiry: 'term' | 'ignore' | 'restart' | 'replace';
+  /** Sent to the program after a credential was replaced in place. */
+  readonly reloadSignal?: NodeJS.Signals | undefined;
+  readonly drainMs?: number | undefined;
+  /** The interval at which the server is asked for changes and revocations. */
+  readonly checkIntervalMs: number;
+}
+
+/** The revocations of one provider's credentials, oldest first. */
+export interface SlotReport extends Pick<JobCredential, 'kind' | 'name' | 'delivery'> {
+  readonly revocations: readonly Revocation[];
+  readonly replaced: number;
+  /** The number of old, proved revocations that were dropped to keep memory constant. */
+  readonly omitted: number;
+}
+
+interface SlotOptions {
+  readonly policy: ReplacementPolicy;
+  readonly clock: Clock;
+  readonly warn: (text: string) => void;
+  /** Called when the credential needs attention ahead of its schedule. */
+  readonly wake: () => void;
+}
+
+const MAX_DEFAULT_DRAIN_MS = 30_000;
+const MAX_REPORTED_REVOCATIONS = 100;
+const BACKOFF = { firstDelayMs: 1_000, maxDelayMs: 30_000 };
+/** Limits the rate of issuance, whatever lifetimes a server hands out. */
+const MIN_REPLACEMENT_INTERVAL_MS = 1_000;
+/** Leaves time to revoke a lease before the server does. */
+const EXPIRY_MARGIN_MS = 1_000;
+
+/** One provider's current credential, its schedule for replacement, and its predecessors. */
+export class Slot {
+  credential: JobCredential;
+  state: CredentialState = 'current';
+  /** Consecutive attempts that did not produce a replacement. */
+  failures = 0;
+
+  readonly #provider: Provider;
+  readonly #options: SlotOptions;
+  readonly #ending = new AbortController();
+  readonly #retiring = new Set<Promise<void>>();
+  readonly #revocations: Revocation[] = [];
+  #checking = new AbortController();
+  #notBefore = 0;
+  #reported = '';
+  #replaced = 0;
+  #omitted = 0;
+
+  constructor(provider: Provider, credential: JobCredential, options: SlotOptions) {
+    this.#provider = provider;
+    this.credential = credential;
+    this.#options = options;
+    this.#begin();
+  }
+
+  get expiresAt(): number {
+    return this.state === 'revoked' ? 0 : this.credential.lifetime.expiresAt;
+  }
+
+  /** The way in which an expiring credential is replaced, if it is. */
+  get replacement(): 'in-place' | 'restart' | undefined {
+    const { onExpiry, reloadSignal } = this.#options.policy;
+    const { delivery } = this.credential;
+    if (delivery === 'refreshed') return 'in-place';
+    if (delivery === 'files' && (onExpiry === 'replace' || reloadSignal !== undefined)) return 'in-place';
+    return onExpiry === 'restart' ? 'restart' : undefined;
+  }
+
+  /** The time at which the program is told that the credential will expire without a replacement. */
+  get drainsAt(): number {
+    const { ttlMs } = this.credential.lifetime;
+    // A credential that is renewed at half of its TTL never has much less than that left.
+    const drainMs = Math.min(this.#options.policy.drainMs ?? Math.min(MAX_DEFAULT_DRAIN_MS, ttlMs / 4), 0.4 * ttlMs);
+    return this.#before(drainMs);
+  }
+
+  /** The time of the next attempt to replace the credential; Infinity if none is planned. */
+  get dueAt(): number {
+    if (this.state === 'changed') return this.#notBefore;
+    return this.replacement === undefined ? Infinity : Math.max(this.#notBefore, this.#before(this.#leadMs));
+  }
+
+  /** Whether the credential would cause another restart soon, so that it joins a restart that happens now. */
+  get isNearlyDue(): boolean {
+    const nearMs = this.#leadMs + 0.1 * this.credential.lifetime.ttlMs;
+    return this.replacement === 'restart' && this.#options.clock.now() >= this.#before(nearMs);
+  }
+
+  get #leadMs(): number {
+    const { delivery, lifetime } = this.credential;
+    if (delivery === 'refreshed') return lifetime.ttlMs / 3;
+    return Math.min(this.#options.policy.drainMs ?? Infinity, 0.4 * lifetime.ttlMs);
+  }
+
+  #before(ms: number): number {
+    if (this.expiresAt === Infinity) return Infinity;
+    return this.expiresAt - (ms === Infinity ? 0 : ms);
+  }
+
+  /** Describes the credential's state for a warning. */
+  describe(): string {
+    const { name } = this.credential;
+    if (this.state === 'changed') return `${name} has changed`;
+    if (this.state === 'revoked') return `the credential of ${name} is no longer valid`;
+    const remainingMs = this.expiresAt - this.#options.clock.now();
+    return `the credential of ${name} ${remainingMs > 0 ? `ends in ${showDuration(remainingMs / 1000)}` : 'has expired or was revoked'}`;
+  }
+
+  /** Issues the replacement. @returns undefined if none is needed or available. Throws only bugs. */
+  async issueNext(signal: AbortSignal): Promise<JobCredential | undefined> {
+    const { credential: previous } = this;
+    const { clock } = this.#options;
+    if (this.state === 'current') {
+      // After an outage a renewal may succeed, and make the replacement needless.
+      await previous.lifetime.renew?.();
+      if (clock.now() < this.#before(this.#leadMs) && !this.isNearlyDue) {
+        this.failures = 0;
+        return undefined;
+      }
+    }
+    try {
+      // A server that hangs must not use up the time in which another one becomes active.
+      const timeout = Math.max(2_000, Math.min(10_000, this.#leadMs / 3));
+      const next = await this.#provider({ signal, timeout, previous });
+      if (this.state === 'changed' || next.lifetime.expiresAt > Math.max(this.expiresAt, clock.now())) return next;
+      this.reject(next, 'the server issues none that lasts longer');
+      // The limit is that of a CA or a role, which an immediate retry would not change.
+      this.#notBefore = Math.max(this.#notBefore, (clock.now() + this.expiresAt) / 2);
+    } catch (error) {
+      rethrowBug(error);
+      if (!signal.aborted) this.#fail(error.message);
+    }
+    return undefined;
+  }
+
+  /** Revokes a replacement that the program did not get. @param cause schedules a retry. */
+  reject(next: JobCredential, cause?: string): void {
+    this.#retire(next, 0);
+    if (cause !== undefined) this.#fail(cause);
+  }
+
+  #fail(cause: string): void {
+    const { clock, warn } = this.#options;
+    if (cause !== this.#reported) warn(`${this.describe()}, and there is no new one yet: ${cause}`);
+    this.#reported = cause;
+    this.failures += 1;
+    const remainingMs = this.expiresAt - clock.now();
+    const limitMs = remainingMs > 0 ? Math.max(MIN_REPLACEMENT_INTERVAL_MS / 2, remainingMs / 4) : Infinity;
+    this.#notBefore = clock.now() + Math.min(limitMs, backoffDelay(BACKOFF, this.failures));
+  }
+
+  /** Makes `next` the current credential. @param overlaps whether the running program may still use the old one. */
+  replace(next: JobCredential, overlaps: boolean): void {
+    const { credential: old, expiresAt } = this;
+    // Revoking each certificate just before it expires would only lengthen the CRL.
+    const retireAt = old.delivery === 'refreshed' ? expiresAt + 1 : expiresAt - EXPIRY_MARGIN_MS;
+    this.#retire(old, overlaps && expiresAt !== Infinity ? retireAt : 0);
+    this.credential = next;
+    this.#replaced += 1;
+    this.#begin();
+  }
+
+  #begin(): void {
+    [this.state, this.failures, this.#reported] = ['current', 0, ''];
+    this.#notBefore = this.#options.clock.now() + MIN_REPLACEMENT_INTERVAL_MS;
+    this.#checking.abort();
+    this.#checking = new AbortController();
+    void this.#check(this.credential, this.#checking.signal);
+  }
+
+  async #check({ name, check, changesAt = Infinity }: JobCredential, signal: AbortSignal): Promise<void> {
+    if (check === undefined) return;
+    const { clock, policy, warn, wake } = this.#options;
+    const isOver = (): boolean => signal.aborted;
+    for (let reported = '', overdue = 0; ;) {
+      const untilChange = changesAt - clock.now();
+      const delayMs = untilChange > 0 ? untilChange : backoffDelay(BACKOFF, (overdue += 1));
+      await clock.sleep(Math.min(policy.checkIntervalMs, delayMs), signal);
+      if (isOver()) return;
+      try {
+        const state = await check(signal);
+        if (isOver()) return;
+        reported = '';
+        if (state === 'current') continue;
+        this.state = state;
+        wake();
+        return;
+      } catch (error) {
+        rethrowBug(error);
+        if (isOver()) return;
+        if (error.message !== reported)
+          warn(`${name} could not be checked, and the program keeps it: ${error.message}`);
+        reported = error.message;
+      }
+    }
+  }
+
+  #retire(credential: JobCredential, at: number): void {
+    const { clock } = this.#options;
+    const { signal } = this.#ending;
+    const retire = async (): Promise<void> => {
+      while (clock.now() < at && !signal.aborted) await clock.sleep(at - clock.now(), signal);
+      this.#revocations.push(await credential.revoke({ isLast: false }));
+      if (this.#revocations.length <= MAX_REPORTED_REVOCATIONS) return;
+      const oldest = this.#revocations.findIndex(({ state }) => state !== 'failed');
+      if (oldest >= 0) this.#omitted += this.#revocations.splice(oldest, 1).length;
+    };
+    const retiring = retire().finally(() => this.#retiring.delete(retiring));
+    this.#retiring.add(retiring);
+  }
+
+  /** Revokes the current credential and all earlier ones. Throws only bugs. */
+  async end(program: JobEnd | undefined): Promise<SlotReport> {
+    this.#checking.abort();
+    this.#ending.abort();
+    const { kind, name, delivery } = this.credential;
+    const [last] = await Promise.all([this.credential.revoke({ isLast: true, program }), ...this.#retiring]);
+    const earlier = await Promise.all(this.#revocations.map(async (one) => (await one.recheck?.()) ?? one));
+    return { kind, name, delivery, revocations: [...earlier, last], replaced: this.#replaced, omitted: this.#omitted };
+  }
+}

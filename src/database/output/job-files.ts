@@ -1,0 +1,68 @@
+import { defined } from '../../core/defined.ts';
+import { join } from 'node:path';
+import { replaceFile, writeExclusive } from '../../core/files/files.ts';
+import { Secret } from '../../core/secret.ts';
+import { PrivateFolder } from '../../credentials/private-folder.ts';
+import { type Fields, PRESETS, variablesOf } from './fields.ts';
+import { render } from './formats.ts';
+
+export type FileKind = 'pgpass' | 'pg-service' | 'my.cnf' | 'json';
+
+/** A private folder for a job's files, which is removed also when quorate is killed. */
+export interface JobFolder {
+  /** Returns the variables by which programs find the credential's file. None holds the password. */
+  variables(kind: FileKind, fields: Fields): ReadonlyMap<string, string>;
+  /** Writes the credential's file, and replaces an earlier one in one step. */
+  write(kind: FileKind, fields: Fields): Promise<void>;
+  /** Writes the certificates of an authority, in PEM, and returns the file. */
+  writeAuthority(pem: string): Promise<string>;
+  remove(): Promise<void>;
+}
+
+export async function makeJobFolder(env: Readonly<Record<string, string | undefined>>): Promise<JobFolder> {
+  const place = await PrivateFolder.make(env);
+  const folder = place.path;
+  // MySQL's and MariaDB's clients look for this very name in the folder that MYSQL_HOME names.
+  const pathFor = (kind: FileKind): string => join(folder, kind === 'my.cnf' ? 'my.cnf' : 'login');
+  return {
+    variables(kind, fields) {
+      if (kind === 'json') return new Map([['DATABASE_LOGIN_FILE', pathFor(kind)]]);
+      return new Map(
+        Object.entries(kind === 'my.cnf' ? mysqlVariables(folder, fields) : pgVariables(kind, pathFor(kind), fields)),
+      );
+    },
+    async write(kind, fields) {
+      const text = Secret.fromText(kind === 'json' ? jsonOf(fields) : render(kind, fields, {}));
+      try {
+        await text.expose((bytes) => replaceFile(pathFor(kind), bytes));
+      } finally {
+        text.wipe();
+      }
+    },
+    async writeAuthority(pem) {
+      const file = join(folder, 'ca.pem');
+      await writeExclusive(file, Buffer.from(pem));
+      return file;
+    },
+    remove: () => place.remove(),
+  };
+}
+
+/** For programs that read it themselves. */
+export const jsonOf = ({ username, password, target }: Fields): string =>
+  `${JSON.stringify({ username, password, ...defined({ target }) })}\n`;
+
+/**
+ * MariaDB's clients look at MARIADB_HOME in place of MYSQL_HOME; MySQL's read `~/.mylogin.cnf` last, if no other is named.
+ * Some of them refuse a file that names a database.
+ */
+function mysqlVariables(folder: string, { target }: Fields): Readonly<Record<string, string>> {
+  const database = target === undefined ? {} : { MYSQL_DATABASE: target.database };
+  return { MYSQL_HOME: folder, MARIADB_HOME: folder, MYSQL_TEST_LOGIN_FILE: join(folder, 'none'), ...database };
+}
+
+function pgVariables(kind: 'pgpass' | 'pg-service', file: string, fields: Fields): Readonly<Record<string, string>> {
+  if (kind === 'pg-service') return { PGSERVICEFILE: file, PGSERVICE: 'quorate' };
+  const { PGPASSWORD: _inFile, ...mapping } = PRESETS.pg;
+  return { PGPASSFILE: file, ...Object.fromEntries(variablesOf(fields, mapping)) };
+}

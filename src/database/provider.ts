@@ -1,0 +1,149 @@
+import { isQuorateError, QuorateError } from '../core/errors.ts';
+import { Secret } from '../core/secret.ts';
+import type { ActiveLease } from '../credentials/active-lease.ts';
+import type { JobCredential, Provider, Revocation, RevokeOptions } from '../credentials/credential.ts';
+import { leaseIssuer } from '../credentials/lease-issuer.ts';
+import type { ProviderContext } from '../credentials/provider-context.ts';
+import type { DatabaseTarget } from './drivers/database.ts';
+import { databaseKey, databaseSource } from './idempotency.ts';
+import { type Credential, explainRenewal, issue } from './lease.ts';
+import { overridingVariables } from './output/environment.ts';
+import { type Fields, fieldsOf, type Mapping, secretsOf, variablesOf } from './output/fields.ts';
+import type { FileKind, JobFolder } from './output/job-files.ts';
+import { buildDatabaseReceipt, describeLeft, type Receipt } from './receipt.ts';
+import { isRefusedByDatabase } from './refused.ts';
+import { type Place, revokeDatabaseUser } from './revoke.ts';
+import { tokenRoleFor } from './token-role.ts';
+
+/** A role of the database engine, and the form in which the program gets its credentials. */
+export interface DatabaseSpec {
+  readonly mount: string;
+  readonly role: string;
+  /** Undefined if nothing needs the database's address. No credential is requested before it settles. */
+  readonly target: Promise<DatabaseTarget | undefined>;
+  readonly mapping: (target: DatabaseTarget | undefined) => Promise<Mapping>;
+  /** Put in front of every variable's name. */
+  readonly prefix: string;
+  readonly file: { readonly kind: FileKind; readonly folder: () => Promise<JobFolder> } | undefined;
+  /** A descriptor on which the program reads the credential as JSON. */
+  readonly descriptor: number | undefined;
+  /** Whether the database itself has to confirm the revocation. */
+  readonly prove: boolean;
+  /** The address at which quorate logs in itself, if it is known. */
+  readonly place: () => Promise<Place | undefined>;
+  /** Receives the full report of the program's last credential. */
+  readonly onReceipt?: ((receipt: Receipt) => void) | undefined;
+}
+
+/** Provides a dynamic database user. */
+export function databaseProvider(spec: DatabaseSpec, context: ProviderContext): Provider {
+  const { mount, role, prove, place } = spec;
+  const { login, idempotencyKey: key, revokeTimeoutMs, warn } = context;
+  const name = `${mount}/${role}`;
+  const source = databaseSource(mount, role);
+  const issueLease = leaseIssuer<Credential>(
+    {
+      ...source,
+      name,
+      key: key === undefined ? undefined : databaseKey(login.session, { mount, role, key }),
+      tokenRole: tokenRoleFor(role),
+      explainRenewal,
+      isRefusal: isRefusedByDatabase,
+      async request(session, options) {
+        // The token is created while the address is looked up.
+        await spec.target;
+        return source.request(session, options);
+      },
+    },
+    context,
+  );
+
+  const revoke = async (
+    active: ActiveLease<Credential>,
+    { isLast, program }: RevokeOptions,
+    isProved: boolean,
+  ): Promise<Revocation> => {
+    const ended = new Date().toISOString();
+    const outcome = await revokeDatabaseUser(active, {
+      isLast,
+      prove: isProved,
+      timeoutMs: revokeTimeoutMs,
+      place: () => place().catch(() => undefined),
+      issueAnother: () => issue(active.token.session, mount, role),
+      warn,
+    });
+    active.secret.password.wipe();
+    const receipt = buildDatabaseReceipt({ role, active, program, ended, outcome });
+    if (isLast) spec.onReceipt?.(receipt);
+    const { lease, username, issued, renewals, revoked, expires, proof } = receipt;
+    const facts = { lease, username, issued, renewals, revoked, expires, proof };
+    if (receipt.proved) return { state: 'proved', facts, left: [] };
+    const failed: Revocation = { state: 'failed', facts, left: describeLeft(receipt) };
+    if (revoked !== null) return failed;
+    return active.withRecheck(failed, (later) => ({
+      state: 'proved',
+      facts: { ...facts, revoked: later, proof: { lease: 'gone', token: proof.token } },
+      left: [],
+    }));
+  };
+
+  return async (options) => {
+    const active = await issueLease(options);
+    let input: JobCredential['input'];
+    let isDelivered = false;
+    return active.provide(
+      async () => {
+        if (options.previous === undefined) active.warnOfExpiry();
+        const fields = fieldsOf(active.secret, await spec.target);
+        const { variables, write } = await prepareDelivery(spec, fields);
+        if (spec.descriptor !== undefined) {
+          const { jsonOf } = await import('./output/job-files.ts');
+          input = { descriptor: spec.descriptor, text: Secret.fromText(jsonOf(fields)) };
+        }
+        return {
+          kind: 'database',
+          name,
+          delivery: spec.file === undefined ? 'variables' : 'files',
+          variables: new Map([...variables].map(([variable, value]) => [spec.prefix + variable, value])),
+          overriddenBy: spec.prefix === '' ? overridingVariables(variables) : [],
+          ...(input === undefined ? {} : { input }),
+          secrets: secretsOf(fields),
+          async install() {
+            if (prove && options.previous === undefined) await assertProvable(await place(), active.secret);
+            await write?.();
+            isDelivered = true;
+          },
+        };
+      },
+      (revokeOptions) => {
+        input?.text.wipe();
+        // A credential that no program has had needs no proof from the database.
+        const wasUsed = isDelivered && (!revokeOptions.isLast || revokeOptions.program !== undefined);
+        return revoke(active, revokeOptions, prove && wasUsed);
+      },
+    );
+  };
+}
+
+async function prepareDelivery(
+  { file, mapping }: DatabaseSpec,
+  fields: Fields,
+): Promise<{ readonly variables: ReadonlyMap<string, string>; readonly write?: () => Promise<unknown> }> {
+  if (file === undefined) return { variables: variablesOf(fields, await mapping(fields.target)) };
+  const folder = await file.folder();
+  return { variables: folder.variables(file.kind, fields), write: () => folder.write(file.kind, fields) };
+}
+
+/** An address that refuses a valid credential proves nothing by refusing a revoked one. */
+async function assertProvable(place: Place | undefined, credential: Credential): Promise<void> {
+  if (place === undefined) throw new QuorateError('bug', "a proof needs the database's address");
+  const { enter } = await import('./verify-revoked.ts');
+  try {
+    await (await enter(await place.databases(), place.target, credential)).close();
+  } catch (error) {
+    if (!isQuorateError(error)) throw error;
+    throw new QuorateError(error.code, `--prove could not work, so the program was not started: ${error.message}`, {
+      hint: `${error.hint ?? ''} Use --prove-at to check at another address.`.trim(),
+    });
+  }
+}

@@ -1,0 +1,129 @@
+import { defined } from '../core/defined.ts';
+import type { JobEnd } from '../core/programs/job.ts';
+import type { ActiveLease } from '../credentials/active-lease.ts';
+import type { SlotReport } from '../credentials/slot.ts';
+import { quoting } from './drivers/database.ts';
+import type { Credential } from './lease.ts';
+import type { Left, UserRevocation } from './revoke.ts';
+import type { DatabaseProof } from './verify-revoked.ts';
+
+/** What happened to one job's credential. Nothing in it is secret. */
+export interface Receipt {
+  readonly role: string;
+  readonly lease: string;
+  readonly username: string;
+  /** RFC 3339, this machine's clock, like all times here. */
+  readonly issued: string;
+  readonly ended: string;
+  /** How the program ended; both null when it never started. */
+  readonly program: { readonly status: number | null; readonly signal: string | null };
+  readonly renewals: number;
+  /** Null when it is not known to be revoked: see `left`. */
+  readonly revoked: { readonly at: string; readonly tries: number } | null;
+  /** When the server would have ended it by itself. */
+  readonly expires: string;
+  readonly proof: {
+    /** `gone`: the server knows it no more. */
+    readonly lease: 'gone' | 'unknown';
+    /** `kept`: the lease hung on the login itself, which is not ended with it. */
+    readonly token: 'gone' | 'kept' | 'unknown';
+    /** With `--prove`. */
+    readonly database?: DatabaseProof;
+  };
+  /** Where the login is not known to be removed from the database: why, what it owns there, and whether it is closed. */
+  readonly left?: Left;
+  /** Where the program had others before: how many, and the leases of those that are not known to be revoked. */
+  readonly earlier?: { readonly replaced: number; readonly unproved: readonly string[] };
+  /** Whether everything that was to be proved is. */
+  readonly proved: boolean;
+}
+
+/** Whether the database's answers are those after a revocation. */
+function isProof({ login, session }: DatabaseProof): boolean {
+  return login === 'refused' && (session === 'ended' || session === 'none');
+}
+
+interface ReceiptParts {
+  readonly role: string;
+  readonly active: ActiveLease<Credential>;
+  readonly program: JobEnd | undefined;
+  readonly ended: string;
+  readonly outcome: UserRevocation;
+}
+
+export function buildDatabaseReceipt({ role, active, program, ended, outcome }: ReceiptParts): Receipt {
+  const { secret, issued, renewals, expiresAt } = active;
+  const { revoked, token, database, left } = outcome;
+  return {
+    role,
+    lease: secret.lease.id,
+    username: secret.username,
+    issued,
+    ended,
+    program: { status: program?.status ?? null, signal: program?.signal ?? null },
+    renewals,
+    revoked: revoked ?? null,
+    expires: new Date(expiresAt).toISOString(),
+    proof: { lease: revoked === undefined ? 'unknown' : 'gone', token, ...defined({ database }) },
+    ...defined({ left }),
+    proved: revoked !== undefined && (database === undefined || isProof(database)),
+  };
+}
+
+/** Completes the receipt of a program's last credential with the outcome of the earlier ones. */
+export function addEarlierLeases({ proved, ...receipt }: Receipt, { revocations, replaced }: SlotReport): Receipt {
+  const unproved = revocations
+    .slice(0, -1)
+    .flatMap(({ state, facts }) => (state === 'proved' ? [] : [String(facts['lease'])]));
+  const earlier = replaced === 0 && unproved.length === 0 ? undefined : { replaced, unproved };
+  return { ...receipt, ...defined({ earlier }), proved: proved && unproved.length === 0 };
+}
+
+/** Describes a credential that is not proved to be gone: the cause, its expiry and the fix, a line each. */
+export function describeLeft(receipt: Receipt): readonly string[] {
+  const { username, lease, program, proof, left } = receipt;
+  const ended = program.signal ?? (program.status === null ? undefined : `status ${program.status}`);
+  const lines = [
+    `${ended === undefined ? '' : `the program ended with ${ended}; `}could not confirm that its login ${username} is gone`,
+  ];
+  if (left !== undefined) lines.push(...whyLeft(receipt, left), `then run: quorate db revoke ${lease}`);
+  else if (proof.database !== undefined) lines.push(unproved(proof.database));
+  return lines;
+}
+
+function whyLeft({ username, expires }: Receipt, { why, said, closed, owns }: NonNullable<Receipt['left']>): string[] {
+  const [, words = said] = /\bERROR: (.*)$/.exec(said) ?? [];
+  const lines = [why === 'refused' ? `the database refused to remove it: ${words}` : said];
+  if (owns.length > 0) {
+    const places = owns.map(({ database, objects }) =>
+      objects.length === 0
+        ? `objects in the database ${database}`
+        : `${objects.join(', ')} in the database ${database}`,
+    );
+    lines.push(
+      `it owns ${places.join('; ')}`,
+      `as a superuser, run in ${owns.map(({ database }) => database).join(', ')}: ${handOver(username)}`,
+    );
+  } else if (why === 'refused') {
+    lines.push('a database administrator has to remove it, or what blocks its removal');
+  }
+  if (why !== 'refused') lines.push(`it expires at ${expires}, when the server tries to remove it`);
+  lines.push(
+    closed
+      ? 'until it is removed, it stays in the database, but is disabled: nobody can log in with it'
+      : 'until it is removed, it can be used, unless the database itself lets it expire (VALID UNTIL)',
+  );
+  return lines;
+}
+
+function unproved({ login, session, cause }: NonNullable<Receipt['proof']['database']>): string {
+  if (login === 'accepted') return 'the server has revoked it, but the database still accepts it';
+  if (session === 'open') return 'the server has revoked it, but the database still has open sessions of it';
+  return `the server has revoked it, but the database did not confirm it: ${cause ?? 'no answer'}. Use --prove-at to check at another address`;
+}
+
+/** What an administrator runs, as a superuser, in each of the databases. */
+function handOver(username: string): string {
+  const user = quoting('postgresql')(username);
+  return `REASSIGN OWNED BY ${user} TO CURRENT_USER; DROP OWNED BY ${user};`;
+}

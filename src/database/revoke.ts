@@ -1,0 +1,142 @@
+import { defined } from '../core/defined.ts';
+import { rethrowBug } from '../core/errors.ts';
+import { retry } from '../core/retry.ts';
+import type { ActiveLease } from '../credentials/active-lease.ts';
+import { type Revoked, revokeLease, type Unrevoked } from '../credentials/revoke.ts';
+import type { Databases, DatabaseTarget } from './drivers/database.ts';
+import type { Credential } from './lease.ts';
+import type { DatabaseProof, Owned, OwnSession } from './verify-revoked.ts';
+
+/** A database that quorate can log in to. */
+export interface Place {
+  readonly databases: () => Promise<Databases>;
+  readonly target: DatabaseTarget;
+}
+
+interface RevokeRequest {
+  readonly isLast: boolean;
+  readonly prove: boolean;
+  readonly timeoutMs: number;
+  readonly place: () => Promise<Place | undefined>;
+  /** Issues another user of the role, which can see the objects of a disabled one. */
+  readonly issueAnother: () => Promise<Credential>;
+  readonly warn: (text: string) => void;
+}
+
+export interface UserRevocation {
+  readonly revoked: Revoked | undefined;
+  readonly token: 'gone' | 'kept' | 'unknown';
+  readonly database: DatabaseProof | undefined;
+  /** Present if the user is not known to be revoked. */
+  readonly left: Left | undefined;
+}
+
+export interface Left {
+  readonly why: Unrevoked['why'];
+  readonly said: string;
+  /** Whether the database refuses the user anyway, because it disabled itself. */
+  readonly closed: boolean;
+  readonly owns: readonly Owned[];
+}
+
+const DATABASE_WAIT_MS = 10_000;
+
+/**
+ * Revokes a database user's lease and token. To prove that, or if it fails, the user also disables itself in the database.
+ * Throws only bugs.
+ */
+export async function revokeDatabaseUser(
+  active: ActiveLease<Credential>,
+  request: RevokeRequest,
+): Promise<UserRevocation> {
+  const { prove, isLast } = request;
+  active.stopRenewing();
+  let disabled = prove ? await disableUser(active.secret, request) : undefined;
+  const outcome = await active.revokeLease();
+  let left: Left | undefined;
+  if ('why' in outcome) {
+    disabled ??= await disableUser(active.secret, request);
+    const { closed, owns } = disabled;
+    const isBlocked = outcome.why === 'refused' && owns.length === 0;
+    left = {
+      why: outcome.why,
+      said: outcome.error.message,
+      closed,
+      owns: isBlocked ? await findObjects(active, request) : owns,
+    };
+  }
+  const database = prove && disabled !== undefined ? await askDatabase(disabled) : undefined;
+  if (!prove) await disabled?.session?.close();
+  const token = await active.release(isLast && left === undefined);
+  return { revoked: 'at' in outcome ? outcome : undefined, token, database, left };
+}
+
+interface DisabledUser {
+  readonly session?: OwnSession;
+  readonly closed: boolean;
+  readonly owns: readonly Owned[];
+  /** The reason why there is no session. */
+  readonly cause?: string;
+}
+
+/** Logs in as the user, removes its password and ends its other sessions. */
+async function disableUser(
+  credential: Credential,
+  { place, prove, timeoutMs, warn }: RevokeRequest,
+): Promise<DisabledUser> {
+  const at = await place();
+  if (at === undefined) return { closed: false, owns: [] };
+  const [{ openOwnSession }, databases] = await Promise.all([import('./verify-revoked.ts'), at.databases()]);
+  try {
+    const session = await retry(() => openOwnSession(databases, at.target, credential), {
+      // While the database restarts, the server cannot revoke anything there either.
+      timeoutMs: prove ? Math.min(timeoutMs, DATABASE_WAIT_MS) : 0,
+      firstDelayMs: 200,
+      maxDelayMs: 500,
+      retryError: ({ code }) => code === 'database-unreachable',
+      onError: ({ message }) => {
+        warn(`waiting for the database, to see that the credential is gone: ${message}`);
+      },
+    });
+    return { session, owns: await session.owned(), closed: await session.closeLogin() };
+  } catch (error) {
+    rethrowBug(error);
+    return { closed: error.code === 'database-denied', owns: [], cause: error.message };
+  }
+}
+
+async function askDatabase({ session, closed, cause }: DisabledUser): Promise<DatabaseProof> {
+  if (session !== undefined) return session.ask();
+  // The program may have disabled the user itself.
+  return closed
+    ? { login: 'refused', session: 'none' }
+    : { login: 'unknown', session: 'unknown', ...defined({ cause }) };
+}
+
+/** Finds the objects that block the removal of a user that can no longer log in. Empty if that fails. */
+async function findObjects(
+  active: ActiveLease<Credential>,
+  { place, issueAnother }: RevokeRequest,
+): Promise<readonly Owned[]> {
+  const at = await place();
+  if (at?.target.engine !== 'postgresql') return [];
+  try {
+    const as = await issueAnother();
+    try {
+      const { enter, findOwned } = await import('./verify-revoked.ts');
+      const databases = await at.databases();
+      const session = await enter(databases, at.target, as);
+      try {
+        return await findOwned({ databases, target: at.target, session, as }, active.secret.username);
+      } finally {
+        await session.close();
+      }
+    } finally {
+      as.password.wipe();
+      await revokeLease([active.token.session], as.lease.id, { timeoutMs: DATABASE_WAIT_MS });
+    }
+  } catch (error) {
+    rethrowBug(error);
+    return [];
+  }
+}

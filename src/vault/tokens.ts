@@ -1,0 +1,101 @@
+import { rethrowBug } from '../core/errors.ts';
+import type { CallOptions, ClusterSession, Reply, Session } from './peer.ts';
+import { isUnknownToken, refusal } from './refusal.ts';
+import { type Members, partOf, payloadOf } from './responses.ts';
+
+/** The part of a cluster session that credentials use. */
+export type TokenSession = Pick<ClusterSession, 'request' | 'atOthers' | 'withToken' | 'close'>;
+
+type Requester = Pick<Session, 'request'>;
+
+const LOOKUP_PATH = 'auth/token/lookup-self';
+const RENEW_PATH = 'auth/token/renew-self';
+const REVOKE_TIMEOUT_MS = 5_000;
+
+/** Sends `lookup-self`, and returns the reply whatever its status. */
+export const requestSelf = (session: Requester, options?: CallOptions): Promise<Reply> =>
+  session.request('GET', LOOKUP_PATH, undefined, options);
+
+/** Returns the properties of the session's token. @throws QuorateError as `refusal`. */
+export async function lookUpSelf(session: Requester, options?: CallOptions): Promise<Members> {
+  const reply = await requestSelf(session, options);
+  if (reply.status !== 200) throw refusal('the server', `GET ${LOOKUP_PATH}`, reply);
+  return payloadOf(reply);
+}
+
+export const isRootToken = ({ policies }: Members): boolean => Array.isArray(policies) && policies.includes('root');
+
+/** Whether the server itself rejected the token. A proxy's denial has no error text. */
+export const isTokenRejected = (reply: Reply): boolean => reply.errors.length > 0 && isUnknownToken(reply);
+
+/**
+ * Whether a `lookup-self` reply describes another token than the one that was sent. Vault Agent and Vault Proxy put their
+ * auto-auth token on every request with `use_auto_auth_token = "force"`, and remove its accessor from the reply
+ * (OpenBao 2.7.2, Vault 2.0.1).
+ */
+export function isTokenSubstituted(reply: Reply, accessor?: string): boolean {
+  const actual = payloadOf(reply)['accessor'];
+  return reply.status === 200 && (actual === undefined || (accessor !== undefined && actual !== accessor));
+}
+
+/** The result of a renewal. */
+export interface Renewal {
+  /** 0 if the token or lease no longer exists; Infinity if it never expires. */
+  readonly ttlMs: number;
+  /** Whether further renewals cannot extend it. */
+  readonly isFinal: boolean;
+}
+
+/**
+ * Renews the session's token, by `incrementMs` or by its own TTL.
+ * @throws QuorateError `denied` if the token can neither renew itself nor look itself up; as `refusal`.
+ */
+export async function renewSelf(session: Requester, incrementMs?: number, options?: CallOptions): Promise<Renewal> {
+  const body = incrementMs === undefined ? {} : { increment: `${Math.ceil(incrementMs / 1000)}s` };
+  const reply = await session.request('POST', RENEW_PATH, body, { ...options, repeatable: true });
+  if (isTokenRejected(reply)) return { ttlMs: 0, isFinal: true };
+  if (reply.status === 400 || (reply.status === 403 && reply.errors.length > 0)) {
+    const seconds = Number((await lookUpSelf(session, options))['ttl'] ?? 0);
+    return { ttlMs: seconds === 0 ? Infinity : seconds * 1000, isFinal: true };
+  }
+  if (reply.status !== 200) throw refusal('the server', `POST ${RENEW_PATH}`, reply);
+  const ttlMs = Number(partOf(reply, 'auth')['lease_duration'] ?? 0) * 1000;
+  // The server rounds to whole seconds.
+  return { ttlMs, isFinal: incrementMs !== undefined && ttlMs < incrementMs - 1000 };
+}
+
+/**
+ * `revoked`: the server accepted the token before, and rejects it now. `rejected`: the server rejected it from the start.
+ * `substituted`: an agent replaces the token, so nothing was revoked. `valid`: the server still accepts it.
+ */
+export type SelfRevocation = 'revoked' | 'rejected' | 'substituted' | 'valid';
+
+/**
+ * Revokes a token that quorate created, and checks the result. It first checks which token the server sees, because
+ * `revoke-self` through an agent could revoke the agent's token, and every other client's leases with it.
+ * @throws QuorateError if the server does not answer.
+ */
+export async function revokeSelf(
+  session: Requester,
+  accessor?: string,
+  options?: CallOptions,
+): Promise<SelfRevocation> {
+  const limited = { timeout: REVOKE_TIMEOUT_MS, ...options };
+  const before = await requestSelf(session, limited);
+  if (isTokenRejected(before)) return 'rejected';
+  if (isTokenSubstituted(before, accessor)) return 'substituted';
+  if (before.status !== 200 && before.status !== 403) throw refusal('the server', `GET ${LOOKUP_PATH}`, before);
+  // The look-up that follows settles a lost reply.
+  await session.request('POST', 'auth/token/revoke-self', {}, { ...limited, repeatable: true }).catch(rethrowBug);
+  return isTokenRejected(await requestSelf(session, limited)) ? 'revoked' : 'valid';
+}
+
+/** Runs `revokeSelf`. @returns whether the server is known to reject the token now. Throws only bugs. */
+export async function tryRevokeSelf(session: Requester, accessor?: string): Promise<boolean> {
+  try {
+    return ['revoked', 'rejected'].includes(await revokeSelf(session, accessor));
+  } catch (error) {
+    rethrowBug(error);
+    return false;
+  }
+}

@@ -1,0 +1,38 @@
+import { retry } from '../core/retry.ts';
+import type { CallOptions, Reply } from './peer.ts';
+
+/** Covers an election and a load balancer's health checks after it. */
+const GATEWAY_TIMEOUT_MS = 15_000;
+/** Short, because a mistyped address fails in the same way. */
+export const CONNECT_TIMEOUT_MS = 2_000;
+
+/** Whether a load balancer, proxy or agent answered in the server's place. The server may have handled the request. */
+export const isGatewayError = ({ status, errors }: Pick<Reply, 'status' | 'errors'>): boolean =>
+  status === 502 ||
+  status === 504 ||
+  (status === 503 && !errors.some((line) => line.includes('sealed'))) ||
+  (status === 500 && errors.some((line) => /failed to get the response|error during api proxy/i.test(line)));
+
+/** Whether the active node lost its leadership while it handled the request. */
+const isInterrupted = ({ status, errors }: Reply): boolean =>
+  status === 500 && errors.some((line) => /leadership (?:lost|transfer)|node is not the leader/i.test(line));
+
+/**
+ * Sends a request that is safe to repeat, and retries it through a failover.
+ * @param connectTimeoutMs the time for which an unreachable server is retried; 0 if the caller tries other peers.
+ * @returns the last reply. @throws QuorateError as `send`.
+ */
+export function retryTransient(
+  send: () => Promise<Reply>,
+  { timeout, signal }: CallOptions,
+  connectTimeoutMs = CONNECT_TIMEOUT_MS,
+): Promise<Reply> {
+  return retry(send, {
+    timeoutMs: Math.min(GATEWAY_TIMEOUT_MS, timeout ?? Infinity),
+    firstDelayMs: 200,
+    maxDelayMs: 2_000,
+    retryResult: (reply) => isGatewayError(reply) || isInterrupted(reply),
+    retryError: ({ code }, elapsedMs) => code === 'server-unreachable' && elapsedMs < connectTimeoutMs,
+    signal,
+  });
+}

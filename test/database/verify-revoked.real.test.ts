@@ -1,0 +1,38 @@
+// Servers: none
+import { describe, expect, it } from 'vitest';
+import { countOthers, openOwnSession } from '../../src/database/verify-revoked.ts';
+import type { Credential } from '../../src/database/lease.ts';
+import type { DatabaseTarget } from '../../src/database/drivers/database.ts';
+import { databases } from '../../src/database/drivers/open.ts';
+import { Secret } from '../../src/core/secret.ts';
+import { sharedMariadb } from '../support/mariadb.ts';
+import { sharedPostgres } from '../support/postgres.ts';
+
+describe.each([
+  { engine: 'postgresql', server: sharedPostgres(), drop: 'DROP ROLE "a@b"' },
+  { engine: 'mysql', server: sharedMariadb(), drop: "DROP USER 'a@b'@'%'" },
+] as const)('a login of $engine', ({ engine, server, drop }) => {
+  it('closes itself by its own rights, and sees that nothing is left of it', async () => {
+    const { port, sql } = server();
+    const user = { user: 'a@b', password: 'pw' };
+    await sql(
+      engine === 'postgresql'
+        ? `CREATE ROLE "a@b" LOGIN PASSWORD 'pw'`
+        : `CREATE USER 'a@b'@'%' IDENTIFIED BY 'pw'; GRANT SELECT ON app.* TO 'a@b'@'%'`,
+    );
+    const target: DatabaseTarget = { engine, host: '127.0.0.1', port, database: 'app', tls: 'disable' };
+    const lease = { id: 'database/creds/r/x', ttl: 60, expires: 0, renewable: true };
+    const credential: Credential = { username: 'a@b', password: Secret.fromText('pw'), lease };
+    const program = await databases.open(target, 'a@b', credential.password);
+    await program.query('SELECT 1');
+    const ownSession = await openOwnSession(databases, target, credential);
+    expect(await countOthers(program, engine)).toBe(1);
+    expect(await ownSession.closeLogin()).toBe(true);
+    await expect(program.query('SELECT 1')).rejects.toThrow();
+    expect(await server().canLogIn(user)).toBe(false);
+    // As a role does whose statements end no sessions.
+    await sql(drop);
+    expect(await ownSession.ask()).toEqual({ session: 'none', login: 'refused' });
+    await program.close();
+  });
+});

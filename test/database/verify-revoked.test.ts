@@ -1,0 +1,37 @@
+import { expect, it } from 'vitest';
+import { openWitness } from '../../src/database/verify-revoked.ts';
+import type { Credential } from '../../src/database/lease.ts';
+import type { Databases } from '../../src/database/drivers/database.ts';
+import { type ErrorCode, QuorateError } from '../../src/core/errors.ts';
+import { Secret } from '../../src/core/secret.ts';
+
+const target = { engine: 'postgresql', host: 'db', port: 5432, database: 'app', tls: 'require' } as const;
+const credential: Credential = {
+  username: 'u',
+  password: Secret.fromText('p'),
+  lease: { id: 'database/creds/r/x', ttl: 60, expires: 0, renewable: true },
+};
+
+/** A database that lets a witness in, then answers its session, and every later login, with these. */
+function answering(session: ErrorCode, login: ErrorCode): Databases {
+  let logins = 0;
+  return {
+    isTrusted: () => Promise.resolve(undefined),
+    open: () => {
+      if ((logins += 1) > 1) return Promise.reject(new QuorateError(login, 'no login'));
+      return Promise.resolve({
+        query: () => Promise.reject(new QuorateError(session, 'no answer')),
+        close: () => Promise.resolve(),
+      });
+    },
+  };
+}
+
+it.each([
+  ['database-unreachable', 'database-denied', 'ended', 'refused'],
+  ['database-timeout', 'database-denied', 'unknown', 'refused'],
+  ['database-timeout', 'database-unreachable', 'unknown', 'unknown'],
+] as const)('a session that ends with %s, and a login with %s', async (first, second, session, login) => {
+  const witness = await openWitness(answering(first, second), target, credential);
+  expect(await witness.ask()).toEqual({ session, login });
+});
