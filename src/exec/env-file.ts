@@ -90,7 +90,7 @@ function parseValue(text: string, start: number): ParsedValue {
 const REFERENCE_OR_COMMENT = /^[ \t]*kv:\/\/\S*|\{\{\s*kv:\/\/[^{}]*\}\}|#/g;
 
 function parseUnquoted(rest: string): Omit<ParsedValue, 'end'> {
-  const comment = rest.matchAll(REFERENCE_OR_COMMENT).find(([match]) => match === '#');
+  const comment = [...rest.matchAll(REFERENCE_OR_COMMENT)].find(([match]) => match === '#');
   const before = rest.slice(0, comment?.index);
   const value = trimSpaces(before);
   if (comment === undefined) {
