@@ -76,20 +76,19 @@ export async function compareWithServer(session: Session, questions: readonly Qu
     const place = places.size === 1 ? ([...places][0] ?? '') : '';
     const home = await enter(place);
     const prefix = clusters.get(world) ?? '';
-    const names = await Promise.all(
-      keys.map((key) => {
-        const rendered =
-          namespaceOf(key) !== place ||
-          world.changed.has(key) ||
-          isOfEnterprise(world, key) ||
-          (isTemplate(world, key) && (credential.entity ?? credential.isFree) !== undefined);
-        const holder = createHash('sha256').update(describeHolder(credential)).digest('hex').slice(0, 32);
-        const who = rendered ? `-${holder}` : '';
-        const inner = rendered ? `-${namespaceOf(key).replaceAll('/', '.')}` : '';
-        const text = (): string => (rendered ? renderedText(world, key, credential, place) : rawText(world, key));
-        return load(home, place, `${prefix}-${nameOf(key)}${inner}${who}`.toLowerCase(), text);
-      }),
-    );
+    // One at a time: several questions are already being asked at once.
+    const names = await atOnce(keys, 1, (key) => {
+      const rendered =
+        namespaceOf(key) !== place ||
+        world.changed.has(key) ||
+        isOfEnterprise(world, key) ||
+        (isTemplate(world, key) && (credential.entity ?? credential.isFree) !== undefined);
+      const holder = createHash('sha256').update(describeHolder(credential)).digest('hex').slice(0, 32);
+      const who = rendered ? `-${holder}` : '';
+      const inner = rendered ? `-${namespaceOf(key).replaceAll('/', '.')}` : '';
+      const text = (): string => (rendered ? renderedText(world, key, credential, place) : rawText(world, key));
+      return load(home, place, `${prefix}-${nameOf(key)}${inner}${who}`.toLowerCase(), text);
+    });
     if (names.length === 0) return [];
     const made = await must(home, 'auth/token/create', { policies: names, no_default_policy: true, type: 'batch' });
     const token = readAuth(made)?.token;

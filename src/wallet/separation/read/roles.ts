@@ -164,7 +164,7 @@ export async function signingAuthorities(
   const answers =
     issuers === undefined
       ? [await reader.peek(namespace, `${path}cert/ca_chain`), await reader.peek(namespace, `${path}cert/ca`)]
-      : await Promise.all(textsOf(issuers, 'keys').map((id) => reader.peek(namespace, `${path}issuer/${id}/json`)));
+      : await reader.each(textsOf(issuers, 'keys'), (id) => reader.peek(namespace, `${path}issuer/${id}/json`));
   if (answers.every((answer) => answer === undefined)) return issuers === undefined ? undefined : [];
   const chains = answers.flatMap((answer) =>
     answer === undefined ? [] : [textOf(answer, 'certificate'), ...textsOf(answer, 'ca_chain')],
