@@ -144,7 +144,10 @@ export type Method = 'GET' | 'LIST' | 'POST' | 'PUT' | 'DELETE' | 'PATCH';
  */
 export interface Session {
   readonly peer: Peer;
-  /** Sends one request with the session's token. Resolves for every HTTP status; throws when there was no reply. */
+  /**
+   * Sends one request with the session's token. Resolves for every HTTP status; throws when there was no reply.
+   * A list is read to its last page and returned as one reply, or throws as `readAllPages` does.
+   */
   request(method: Method, path: string, body?: unknown, options?: CallOptions): Promise<Reply>;
   /** `.data` of a GET; throws `denied` (403), `server-error` otherwise. `null` for 404. */
   read(path: string, options?: CallOptions): Promise<unknown>;

@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto';
 import type { Call, ServerReply, VaultClient } from './client.ts';
+import { isWholeListRequest, readAllPages } from './list-pages.ts';
 import { encodePath } from './paths.ts';
 import type { CallOptions, Method, Peer, Reply, Session } from './peer.ts';
 import { dataOf, readKeys } from './responses.ts';
@@ -27,7 +28,9 @@ export function openSession(host: SessionHost, token: Secret | undefined, namesp
 
   const request = async (method: Method, path: string, body?: unknown, options?: CallOptions): Promise<ServerReply> => {
     if (inner !== '') await host.proveNamespaces(options);
-    return client.call({ ...options, method, path, body, token, namespace: inner });
+    const call: Call = { ...options, method, path, body, token, namespace: inner };
+    if (!isWholeListRequest(method, options)) return client.call(call);
+    return readAllPages(peer.name, path, (query) => client.call({ ...call, query: { ...call.query, ...query } }));
   };
 
   /** Sent once, and hashed by whoever asks. */
