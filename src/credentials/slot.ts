@@ -33,6 +33,8 @@ interface SlotOptions {
 const MAX_DEFAULT_DRAIN_MS = 30_000;
 const MAX_REPORTED_REVOCATIONS = 100;
 const BACKOFF = { firstDelayMs: 1_000, maxDelayMs: 30_000 };
+/** The program has no valid credential, so the end of an outage has to be noticed soon. */
+const EXPIRED_BACKOFF = { ...BACKOFF, maxDelayMs: 5_000 };
 /** Limits the rate of issuance, whatever lifetimes a server hands out. */
 const MIN_REPLACEMENT_INTERVAL_MS = 1_000;
 /** Leaves time to revoke a lease before the server does. */
@@ -156,7 +158,8 @@ export class Slot {
     this.failures += 1;
     const remainingMs = this.expiresAt - clock.now();
     const limitMs = remainingMs > 0 ? Math.max(MIN_REPLACEMENT_INTERVAL_MS / 2, remainingMs / 4) : Infinity;
-    this.#notBefore = clock.now() + Math.min(limitMs, backoffDelay(BACKOFF, this.failures));
+    const delayMs = backoffDelay(remainingMs > 0 ? BACKOFF : EXPIRED_BACKOFF, this.failures);
+    this.#notBefore = clock.now() + Math.min(limitMs, delayMs);
   }
 
   /** Makes `next` the current credential. @param overlaps whether the running program may still use the old one. */
