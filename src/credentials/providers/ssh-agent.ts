@@ -60,9 +60,10 @@ export class PrivateAgent {
     const file = join(this.#folder, `key-${(this.#number += 1)}`);
     await symlink('/dev/stdin', file);
     await writeFile(`${file}-cert.pub`, certificate, { flag: 'wx', mode: 0o600 });
+    // The agent's clock counts whole seconds, so it drops a key up to a second early.
     await this.#run({
       program: 'sh',
-      args: ['-c', ADD, file, String(Math.max(1, Math.floor(seconds)))],
+      args: ['-c', ADD, file, String(Math.max(1, Math.ceil(seconds) + 1))],
       stdin: key,
       env: { SSH_AUTH_SOCK: this.socket },
       timeout: 30_000,
