@@ -1,6 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { symlink, writeFile } from 'node:fs/promises';
+import { rm, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { QuorateError } from '../../core/errors.ts';
@@ -68,7 +68,7 @@ export class PrivateAgent {
       env: { SSH_AUTH_SOCK: this.socket },
       timeout: 30_000,
       hint: INSTALL,
-    });
+    }).finally(() => Promise.all([file, `${file}-cert.pub`].map((path) => rm(path, { force: true }))));
   }
 
   /** Ends it, and with it the keys. @returns whether it has ended. */
