@@ -130,13 +130,12 @@ export function checkAvailability(run: ServiceRun, { startedAt, lifetimeMs, outa
         at <= from + ANNOUNCEMENT_DELAY_MS &&
         new RegExp(`the credential of ${CREDENTIAL_NAMES[kind]} (?:ends in|has expired|is no longer valid)`).test(text),
     );
-  // A client that backs off cannot notice the end of an outage at once.
-  const findOutage = ({ from, to }: DeadPeriod): Outage | undefined =>
-    outages.find((outage) => from >= outage.from && to <= outage.to + lifetimeMs);
+  // A client that backs off cannot notice the end of an outage at once, so one more lifetime counts as part of it.
+  const findOutage = (period: DeadPeriod): Outage | undefined =>
+    outages.findLast(({ from, to }) => period.from >= from && period.from <= to + lifetimeMs);
+  const isExcused = (period: DeadPeriod): boolean => period.to <= (findOutage(period)?.to ?? -Infinity) + lifetimeMs;
   const recoveries = outages.map((outage) => {
-    const ends = periods
-      .filter(({ from }) => from >= outage.from && from <= outage.to + lifetimeMs)
-      .map(({ to }) => to);
+    const ends = periods.filter((period) => findOutage(period) === outage).map(({ to }) => Math.max(to, outage.to));
     const recovery = ends.length === 0 ? 'no failure' : `recovered ${showSeconds(Math.max(...ends) - outage.to)} later`;
     return `${outage.kind} of ${showSeconds(outage.to - outage.from)}: ${recovery}`;
   });
@@ -151,7 +150,7 @@ export function checkAvailability(run: ServiceRun, { startedAt, lifetimeMs, outa
     },
     {
       name: 'no failure outside the outages',
-      problems: periods.filter((period) => findOutage(period) === undefined).map(describe),
+      problems: periods.filter((period) => !isExcused(period)).map(describe),
       figures: [`${failed} of ${queries.length} queries failed`, ...recoveries].join('; '),
       dependsOnTiming: true,
     },
@@ -182,10 +181,14 @@ export function checkUsage({ usage }: ServiceRun): Verdict {
     const text = `${quantity.replace('Bytes', '')} ${show(early)} -> ${show(late)}`;
     return { text, isFlat: late - early <= MAX_GROWTH[quantity] };
   });
+  const tenth = Math.max(1, Math.ceil(usage.length / 10));
+  const curve = [...Map.groupBy(usage, (_, index) => Math.floor(index / tenth)).values()].map((samples) =>
+    (Math.min(...samples.map(({ rssBytes }) => rssBytes)) / MEBIBYTE).toFixed(1),
+  );
   return {
     name: 'flat use of resources',
     problems: compared.filter(({ isFlat }) => !isFlat).map(({ text }) => text),
-    figures: compared.map(({ text }) => text).join(', '),
+    figures: `${compared.map(({ text }) => text).join(', ')}; rss by tenths ${curve.join(' ')}`,
     dependsOnTiming: true,
   };
 }
