@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process';
-import { createHash, createPrivateKey, X509Certificate } from 'node:crypto';
+import { createHash, createPrivateKey, randomUUID, X509Certificate } from 'node:crypto';
 import { appendFileSync, readFileSync, readlinkSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -29,18 +29,20 @@ type Observation =
   | { readonly type: 'exit' };
 
 /** `at` is in milliseconds since 1970; for a probe, it is the time of its start. */
-export type ServiceEvent = Observation & { readonly at: number; readonly pid: number };
+export type ServiceEvent = Observation & { readonly at: number; readonly instance: string };
 
 const PROBE_INTERVAL_MS = 300;
 /** Long enough that a successor which is started too early finds this process still running. */
 const SHUTDOWN_MS = 400;
 
+/** Identifies this process. A long trial reuses PIDs. */
+const instance = randomUUID();
 const folder = process.argv[2] ?? '.';
 const variable = (name: string): string => process.env[name] ?? '';
 const usesFiles = variable('DATABASE_LOGIN_FILE') !== '';
 
 function record(observation: Observation, at = Date.now()): void {
-  appendFileSync(`${folder}/events.jsonl`, `${JSON.stringify({ ...observation, at, pid: process.pid })}\n`);
+  appendFileSync(`${folder}/events.jsonl`, `${JSON.stringify({ ...observation, at, instance })}\n`);
 }
 
 function readDatabaseUser(): pg.ClientConfig & { readonly user: string } {

@@ -54,7 +54,7 @@ export function checkRestarts(run: ServiceRun, { startedAt, lifetimeMs, outages,
     const previous = starts[index - 1];
     if (previous === undefined) continue;
     // The order of lines in the file is the order of events, whatever the clock says.
-    const isOverlap = events.findLastIndex(({ pid }) => pid === previous.pid) > events.indexOf(start);
+    const isOverlap = events.findLastIndex(({ instance }) => instance === previous.instance) > events.indexOf(start);
     if (isOverlap) problems.push(`${subject} came while the old server was still running`);
   }
   // A server that is stopped before it has loaded leaves no event, so quorate's own count is the complete one.
