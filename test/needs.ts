@@ -46,7 +46,7 @@ const BY_PATH: readonly (readonly [RegExp, ...Need[]])[] = [
     'ssh',
   ],
   [/^test\/(?:hsm|released)\/|^test\/rehearsal\/(?:seal|commands\/rehearse)\./, 'softhsm', 'addon'],
-  [/^test\/(?:database|action|exec\/commands|credentials\/lifecycle)[/.]/, 'postgresql'],
+  [/^test\/(?:database|action|exec\/commands|credentials\/(?:lifecycle|agent|providers))[/.]/, 'postgresql'],
   [/^test\/(?:canary-wallet|wallet\/commands\/shares\/(?:put|backup|restore|replace-key))\./, 'gnupg', 'ssh'],
   [/^test\/wallet\/programs\//, 'dkls'],
   [/^test\/wallet\/disasters\//, 'dkls', 'gnupg', 'softhsm', 'addon'],

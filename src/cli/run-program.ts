@@ -114,8 +114,8 @@ export async function runProgram(context: Context, options: ProgramOptions, requ
         );
         const input = credentials.find((credential) => credential.input !== undefined)?.input;
         const descriptors = inheritedDescriptors(context.env, options.login);
-        const job = { command, env, cwd: context.cwd, descriptors, isGroup: true, ...defined({ input, capture }) };
-        return () => context.startJob(job);
+        const job = { command, env, cwd: context.cwd, descriptors, ...defined({ input, capture }) };
+        return (guard) => context.startJob({ ...job, guard });
       },
       mask: async (secrets) => mask?.(secrets),
       afterExit: afterExit && ((job, end) => afterExit(job, end, env)),

@@ -1,4 +1,6 @@
+import { setImmediate } from 'node:timers/promises';
 import type { Job, JobEnd } from '../core/programs/job.ts';
+import type { OrphanGuard } from '../core/programs/orphan-guard.ts';
 import { isForeground } from '../core/programs/process-group.ts';
 import { systemClock } from '../core/retry.ts';
 
@@ -23,13 +25,14 @@ export class Program {
   #isTerminated = false;
   #killedAt = Infinity;
 
-  constructor(job: Job, warn: (text: string) => void) {
+  constructor(job: Job, guard: OrphanGuard, warn: (text: string) => void) {
     this.job = job;
     this.#warn = warn;
-    const dismissGuard = job.group.guard();
     this.ended = job.ended.then(async (end) => {
-      if (this.#isStopping) await this.#awaitOthers();
-      dismissGuard();
+      // After Ctrl-C, the program's exit may be seen before quorate's own SIGINT.
+      await setImmediate();
+      if (this.#isStopping || (end.signal !== null && STOP_SIGNALS.has(end.signal))) await this.#awaitOthers();
+      guard.dismiss();
       this.#gone.abort();
       return end;
     });

@@ -1,17 +1,20 @@
 import { setMaxListeners } from 'node:events';
 import { isQuorateError, QuorateError, rethrowBug } from '../core/errors.ts';
 import type { Job, JobEnd } from '../core/programs/job.ts';
+import { type OrphanGuard, startOrphanGuard } from '../core/programs/orphan-guard.ts';
 import { type Clock, systemClock } from '../core/retry.ts';
 import type { JobCredential, Provider } from './credential.ts';
 import { ExpiryGuard, MIN_STOP_MS } from './expiry-guard.ts';
 import { Program, STOP_GRACE_MS, STOP_SIGNALS } from './program.ts';
 import { type ReplacementPolicy, Slot, type SlotReport } from './slot.ts';
 
+type StartJob = (guard: OrphanGuard) => Promise<Job>;
+
 export interface RunRequest {
   readonly providers: readonly Provider[];
   readonly policy: ReplacementPolicy;
   /** Checks that the program can be given these credentials. @returns a function that starts it. */
-  readonly prepare: (credentials: readonly JobCredential[]) => Promise<() => Promise<Job>>;
+  readonly prepare: (credentials: readonly JobCredential[]) => Promise<StartJob>;
   /** Called before the program can see the values. */
   readonly mask: (secrets: readonly string[]) => Promise<void>;
   /** Runs after the program has exited, while signals are still passed on. */
@@ -153,7 +156,7 @@ class Runner {
     return this.#slots.map((slot) => replacements.find((one) => one.slot === slot)?.next ?? slot.credential);
   }
 
-  #prepare(replacements: readonly Replacement[]): Promise<() => Promise<Job>> {
+  #prepare(replacements: readonly Replacement[]): Promise<StartJob> {
     return this.#request.prepare(this.#credentials(replacements));
   }
 
@@ -164,11 +167,16 @@ class Runner {
     for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
   }
 
-  async #start(startJob: () => Promise<Job>, fresh: readonly JobCredential[]): Promise<Program> {
+  async #start(startJob: StartJob, fresh: readonly JobCredential[]): Promise<Program> {
     const { cancelling, warn } = this.#request;
     await this.#install(fresh);
     if (cancelling.signal.aborted) throw new QuorateError('cancelled', 'interrupted before the program was started');
-    const program = new Program(await startJob(), warn);
+    const guard = startOrphanGuard();
+    const job = await startJob(guard).catch((error: unknown) => {
+      guard.dismiss();
+      throw error;
+    });
+    const program = new Program(job, guard, warn);
     this.#program = program;
     this.#isRestarting = false;
     // These signals came too late to prevent the start.
@@ -230,7 +238,7 @@ class Runner {
     };
     if (replacements.length === 0 || this.#ending.signal.aborted) return reject();
     const fresh = replacements.map(({ next }) => next);
-    let startJob: (() => Promise<Job>) | undefined;
+    let startJob: StartJob | undefined;
     try {
       // A value that cannot be passed on must not stop a working service.
       if (restarts) startJob = await this.#prepare(replacements);

@@ -104,7 +104,8 @@ export function parseSelector(text: string, option = '--kv'): Selector {
   return { path, field, name, ...settings };
 }
 
-const withoutQuery = (path: string): string => path.split('?', 1)[0] ?? '';
+/** Parameters may be confidential, so messages leave them out. */
+export const withoutQuery = (path: string): string => path.split('?', 1)[0] ?? '';
 
 const isPath = (path: string): boolean =>
   path.split('/').length > 1 && path.split('/').every((part) => part !== '' && !/^\.\.?$|\p{C}/u.test(part));
@@ -125,7 +126,7 @@ export function expandPath<S extends Selector>(
       const value = env.get(name);
       if (value === undefined) onUnset(name);
       else if (/[?&#]/.test(value) || !isPath(`mount/${value}`)) {
-        throw new QuorateError('usage', `${name} is empty or is not valid in the path ${selector.path}`);
+        throw new QuorateError('usage', `${name} is empty or is not valid in the path ${withoutQuery(selector.path)}`);
       }
       return value ?? text;
     },

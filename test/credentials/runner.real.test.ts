@@ -7,7 +7,7 @@ import { type RunRequest, runWithCredentials } from '../../src/credentials/runne
 import { codeOf } from '../support/errors.ts';
 
 const run = (...command: readonly string[]): Promise<Job> =>
-  startJob({ command, env: { PATH: process.env['PATH'] ?? '' }, cwd: '/', isGroup: true });
+  startJob({ command, env: { PATH: process.env['PATH'] ?? '' }, cwd: '/' });
 
 /** A request whose signals come from the test, with one credential that counts its revocations. */
 function createRun(

@@ -5,6 +5,7 @@ import { defined } from '../defined.ts';
 import { QuorateError } from '../errors.ts';
 import type { Secret } from '../secret.ts';
 import { Capture } from './capture.ts';
+import type { OrphanGuard } from './orphan-guard.ts';
 import { hasControllingTerminal, ProcessGroup } from './process-group.ts';
 
 export interface JobRequest {
@@ -19,8 +20,8 @@ export interface JobRequest {
   readonly capture?: number;
   /** Open descriptors above 2 that it inherits under the same numbers. */
   readonly descriptors?: readonly number[];
-  /** Whether to start it in its own session, if there is no terminal: see `ProcessGroup`. */
-  readonly isGroup?: boolean;
+  /** With a guard, the program also gets its own session if there is no terminal: see `ProcessGroup`. */
+  readonly guard?: OrphanGuard;
 }
 
 /** How a job ended: with a status, or by a signal. */
@@ -47,7 +48,7 @@ export interface Job {
  * @throws QuorateError `program-missing`, with the exit status that env(1) has for it: 127 not found, 126 cannot be run.
  */
 export async function startJob(request: JobRequest): Promise<Job> {
-  const { command, env, cwd, input, capture, descriptors = [] } = request;
+  const { command, env, cwd, input, capture, descriptors = [], guard } = request;
   const [program = '', ...args] = command;
   const stdio: ('inherit' | 'ignore' | 'pipe' | number)[] = ['inherit', 'inherit', 'inherit'];
   if (capture !== undefined) stdio[1] = capture === 0 ? 'ignore' : 'pipe';
@@ -57,7 +58,7 @@ export async function startJob(request: JobRequest): Promise<Job> {
   };
   for (const descriptor of descriptors) assign(descriptor, descriptor);
   if (input !== undefined) assign(input.descriptor, 'pipe');
-  const detached = request.isGroup === true && !hasControllingTerminal();
+  const detached = guard !== undefined && !hasControllingTerminal();
   const child = (() => {
     try {
       return spawn(program, args, { env, cwd, stdio, detached, shell: false });
@@ -69,6 +70,7 @@ export async function startJob(request: JobRequest): Promise<Job> {
       throw missing(program, `cannot be run: ${cause}`, 126);
     }
   })();
+  if (child.pid !== undefined) guard?.watch(detached ? -child.pid : child.pid);
   const output = child.stdout === null ? undefined : outputOf(child.stdout, capture ?? 0);
   const ended = new Promise<JobEnd>((resolve) => {
     // Not `close`: what it left running in the background may hold the standard streams open.

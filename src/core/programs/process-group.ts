@@ -1,4 +1,3 @@
-import { spawn } from 'node:child_process';
 import { closeSync, openSync, readdirSync, readFileSync } from 'node:fs';
 
 /** The fields of `/proc/PID/stat` that identify a process and its relatives. */
@@ -115,29 +114,4 @@ export class ProcessGroup {
     this.#known = new Map([...members].map(({ pid, startTime }) => [pid, startTime]));
     return [...members];
   }
-
-  /**
-   * Starts a process that terminates the program if quorate is killed, because its credentials are then no longer renewed.
-   * @returns a function that dismisses it.
-   */
-  guard(): () => void {
-    const target = this.#isSession ? -this.#leader : this.#leader;
-    const guard = spawn('/bin/sh', ['-c', GUARD, String(target)], {
-      stdio: ['pipe', 'ignore', 'inherit'],
-      detached: true,
-      env: {},
-    });
-    guard.on('error', () => undefined);
-    guard.stdin.on('error', () => undefined);
-    guard.unref();
-    return () => {
-      guard.kill('SIGKILL');
-      guard.stdin.destroy();
-    };
-  }
 }
-
-/** Standard input closes when quorate dies. */
-const GUARD = `trap '' PIPE; read -r _; kill -s TERM -- "$0" 2>/dev/null || exit
-echo 'warning  quorate was killed: terminating its program' >&2; exec 2>&-
-for _ in 1 2 3 4 5 6 7 8 9 10; do sleep 1; kill -s 0 -- "$0" || exit; done; kill -s KILL -- "$0"`;

@@ -4,7 +4,14 @@ import { signalOf } from '../../cli/reload-signal.ts';
 import { QuorateError } from '../../core/errors.ts';
 import type { KvSpec } from '../../credentials/providers/kv.ts';
 import { parseRole, readSetting, readVariableSetting, type RoleRequest } from '../../credentials/role-request.ts';
-import { expandPath, parseSelector, parseTemplate, type Selector, type Template } from '../../credentials/selector.ts';
+import {
+  expandPath,
+  parseSelector,
+  parseTemplate,
+  type Selector,
+  type Template,
+  withoutQuery,
+} from '../../credentials/selector.ts';
 import type { ReplacementPolicy } from '../../credentials/slot.ts';
 import type { DatabaseOptions } from '../../database/commands/provider.ts';
 import { options, type Values } from './options.ts';
@@ -157,7 +164,7 @@ async function readVariables(context: Context, files: readonly string[]): Promis
   const reported = new Set<string>();
   const expand: Variables['expand'] = (selector) =>
     expandPath(selector, all, (name) => {
-      if (!reported.has(name)) warn(`${name} is not set, so ${selector.path} is read as it is written`);
+      if (!reported.has(name)) warn(`${name} is not set, so ${withoutQuery(selector.path)} is read as it is written`);
       reported.add(name);
     });
   const templates = new Map<string, Template>();

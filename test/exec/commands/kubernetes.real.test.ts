@@ -121,7 +121,10 @@ describe.skipIf(server === '' || etcd === '')(`exec --kubernetes on ${SERVER}`, 
 
   it('says that the token of an account that stays can only expire', async () => {
     const { stop } = await start(['lasting,namespace=apps']);
-    expect(await stop()).toMatchObject({ credentials: [{ account: 'apps/deployer', revoked: 'expires' }] });
+    expect(await stop()).toMatchObject({
+      credentials: [{ account: 'apps/deployer', revoked: 'expires' }],
+      proved: false,
+    });
   });
 
   it('leaves no account where a reply was lost, or the server restarts meanwhile', async () => {

@@ -15,7 +15,16 @@ it('gives a certificate with which ssh logs in to an sshd that trusts the CA', a
   await admin('POST', 'ssh/roles/admin', { ...user, default_extensions: { 'permit-pty': '' } });
   const sshd = await startSshd(String(at(ca.body, 'data', 'public_key')));
 
-  const words = ['exec', '--ssh', `admin,principal=${sshd.user}`, '--', ...sshd.ssh, 'echo from the other side'];
-  const ended = await quorate(words, { cwd: folder, env: shared().with(live.rootToken) });
-  expect([ended.status, ended.stdout], ended.stderr).toEqual([0, 'from the other side\n']);
+  for (const setting of ['', ',key-type=ed25519']) {
+    const words = [
+      'exec',
+      '--ssh',
+      `admin,principal=${sshd.user}${setting}`,
+      '--',
+      ...sshd.ssh,
+      'echo from the other side',
+    ];
+    const ended = await quorate(words, { cwd: folder, env: shared().with(live.rootToken) });
+    expect([ended.status, ended.stdout], ended.stderr).toEqual([0, 'from the other side\n']);
+  }
 });

@@ -8,6 +8,7 @@ import { baoBinary, SERVER } from '../../support/server.ts';
 import { unsealPeer } from '../../support/cluster.ts';
 import { startCuttingProxy } from '../../support/cutting-proxy.ts';
 import { at, type HttpReply } from '../../support/http.ts';
+import { isRunning } from '../../support/processes.ts';
 import { errorCode, quorate, startQuorate } from '../../support/quorate.ts';
 import { waitUntil } from '../../support/wait.ts';
 
@@ -163,7 +164,7 @@ describe(`exec --transit on ${SERVER}`, () => {
     expect(await isAlive(token)).toBe(true);
     running.child.kill('SIGKILL');
     await waitUntil('the login has ended', async () => !(await isAlive(token)));
-    process.kill(Number(readFileSync(join(folder, 'pid'), 'utf8')));
+    await waitUntil('the program is terminated', () => !isRunning(Number(readFileSync(join(folder, 'pid'), 'utf8'))));
   });
 
   it('starts the program again with another login when one can be renewed no further', async () => {

@@ -56,6 +56,9 @@ describe(`secrets rotate on ${SERVER}`, () => {
     ['is ended by a signal', 'echo \'{"api-key": "new-key"}\'; kill $$'],
     ['prints something else', 'echo new-key'],
     ['prints an empty field', 'echo \'{"api-key": null}\''],
+    ["prints an API's error", 'echo \'{"error": "rate limited"}\''],
+    ["prints the variable's name for the field", 'echo \'{"API_KEY": "new-key"}\''],
+    ['adds a field to the old value', 'echo \'{"api-key": "old-key", "error": "busy"}\''],
     ['prints the old value', 'echo \'{"api-key": "old-key"}\''],
   ])('writes nothing when the program %s', async (_, script) => {
     const ended = await rotate(script, ['--undo', await undo()]);
