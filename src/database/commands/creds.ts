@@ -30,6 +30,7 @@ const options = {
     value: 'KEY',
     description: 'a retried job gets the same credential again while that is valid',
   },
+  'receipt': { value: 'FILE', description: 'write the role, lease, user name and expiry as JSON to this new file' },
   ...clusterOptions,
   ...loginOption,
 } as const;
@@ -53,8 +54,12 @@ export const command = defineCommand({
     const format = formatOf(context, values);
     const mapping = await namedMapping(values);
     const sink = await openSink(context, values, format);
+    let receipt: Sink | undefined;
     let failed = true;
     try {
+      if (values.receipt !== undefined) {
+        receipt = await (await import('../../core/files/sink.ts')).fileSink(resolve(context.cwd, values.receipt));
+      }
       const { session: caller, own } = await logIn(context, values, { unchecked: true, lasting: true });
       try {
         const { signal } = context;
@@ -72,6 +77,8 @@ export const command = defineCommand({
         try {
           const text = await rendered(credential, target, format, mapping);
           try {
+            // First, so that the lease is on record before the password can be used.
+            await receipt?.write(renderReceipt(role, credential));
             if (format === 'github') await mask(context, credential, target);
             await sink.write(text);
           } finally {
@@ -93,6 +100,7 @@ export const command = defineCommand({
       failed = false;
     } finally {
       await sink.end(failed);
+      await receipt?.end(failed);
     }
     return undefined;
   },
@@ -181,6 +189,12 @@ async function rendered(
   // A later step revokes it by its id.
   const names: Mapping = format === 'github' || format === 'gitlab' ? { ...login, QUORATE_LEASE: 'lease' } : login;
   return Secret.fromText(render(format, fieldsOf(credential, target), names));
+}
+
+/** Contains no secret, so it needs no wiping. */
+function renderReceipt(role: string, { username, lease }: Credential): Secret {
+  const receipt = { role, lease: lease.id, username, expires: new Date(lease.expires).toISOString() };
+  return Secret.fromText(`${JSON.stringify(receipt, null, 2)}\n`);
 }
 
 async function mask(context: Context, credential: Credential, target: DatabaseTarget | undefined): Promise<void> {
