@@ -102,7 +102,7 @@ export default defineConfig({
     { files: ['src/cli/terminal/**/*.ts', 'src/cli/command-table.ts'], rules: { 'no-console': 'off' } },
     { files: ['src/cli/command-table.ts', 'src/cli/main.ts'], rules: { 'no-restricted-properties': 'off' } },
     // Scripts that Node runs as they stand may await; the bundle is CommonJS, which cannot.
-    { files: ['bin/*.ts'], rules: { 'node/no-top-level-await': 'off' } },
+    { files: ['action/*.ts', 'bin/*.ts'], rules: { 'node/no-top-level-await': 'off' } },
     { files: ['test/**/*.ts'], rules: { 'node/no-top-level-await': 'off', 'typescript/no-non-null-assertion': 'off' } },
     // Tools load their config by its default export.
     { files: ['*.config.ts'], rules: { 'import/no-default-export': 'off' } },

@@ -1,6 +1,6 @@
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { mkdir, readFile, stat, writeFile } from 'node:fs/promises';
+import { readFile, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { beforeAll, describe, expect, it } from 'vitest';
@@ -11,27 +11,25 @@ import { setupOf, sharedBroker } from '../support/broker.ts';
 import { callPeer, temporaryFolder } from '../support/cluster.ts';
 import { at } from '../support/http.ts';
 import { makeIssuer, startGithub } from '../support/issuer.ts';
-import { MAIN } from '../support/quorate.ts';
 import { waitUntil } from '../support/wait.ts';
 import { ROOT } from '../structure/source-tree.ts';
-import { type ActionRun, runAction } from './runner.ts';
+import { Job, type StepOptions, type StepResult } from './runner.ts';
+import { createQuorateFolder } from './stand-in.ts';
 
 const shared = sharedBroker({ engine: 'postgresql' });
 const ISSUER = 'https://token.actions.githubusercontent.com';
 const AUDIENCE = 'https://vault.example';
 const issuer = makeIssuer();
 let folder = '';
-let job: Readonly<Record<string, string>> = {};
+let bin = '';
+let jobEnv: Readonly<Record<string, string>> = {};
 let common: Readonly<Record<string, string>> = {};
 
-const run = (
-  inputs: Readonly<Record<string, string>>,
-  more: { readonly env?: Readonly<Record<string, string>>; readonly onStart?: (pid: number) => void } = {},
-): Promise<ActionRun> =>
-  runAction(
-    { ...common, ...inputs },
-    { ...more, cwd: folder, env: { ...job, ...more.env }, path: join(folder, 'bin') },
-  );
+const startJob = (): Job => new Job({ cwd: folder, env: jobEnv, path: bin });
+
+/** The main step, in a job that has no other. */
+const run = (inputs: Readonly<Record<string, string>>, options?: StepOptions): Promise<StepResult> =>
+  startJob().use({ ...common, ...inputs }, options);
 
 /** Logins of this setup that are left in the database. */
 const left = (): Promise<number> => shared().left();
@@ -53,9 +51,7 @@ beforeAll(async () => {
   await writeFile(join(broker.folder, 'jwt.yaml'), renderYaml(setup));
   const applied = await broker.run(['db', 'setup', 'jwt.yaml', '--yes'], broker.root);
   if (applied.status !== 0) throw new Error(applied.stderr);
-  await mkdir(join(folder, 'bin'));
-  const program = `#!/bin/sh\nexec "${process.execPath}" "${MAIN}" "$@"\n`;
-  await writeFile(join(folder, 'bin/quorate'), program, { mode: 0o755 });
+  bin = await createQuorateFolder();
   const { cluster } = broker.live;
   // Its certificate is of an authority that the machine was told of besides.
   const [peer] = cluster.peers;
@@ -70,7 +66,7 @@ beforeAll(async () => {
     ref: 'refs/heads/main',
   };
   const github = await startGithub((aud) => issuer.token({ ...claims, aud }), tls);
-  job = { ...github.env, NODE_EXTRA_CA_CERTS: cluster.caFile };
+  jobEnv = { ...github.env, NODE_EXTRA_CA_CERTS: cluster.caFile };
   common = {
     'address': peer?.address ?? '',
     'ca': cluster.caFile,
@@ -113,30 +109,14 @@ describe('the action with a script', () => {
     expect(raw).toContain(`password: ${password}`);
     expect(log).toContain('password: ***');
     expect(log).not.toContain(password);
-    expect(await readFile(join(folder, 'env'), 'utf8')).not.toMatch(/^INPUT_/m);
+    expect(await readFile(join(folder, 'env'), 'utf8')).not.toMatch(/^(?:INPUT_|ACTIONS_RUNTIME_TOKEN)/m);
     expect(env).toEqual({});
     expect(await left()).toBe(0);
   });
 
   it('revokes when the job is cancelled', async () => {
-    let pid = 0;
-    const started = run(
-      { role: 'read', run: 'echo > begun; exec sleep 300' },
-      {
-        onStart: (step) => {
-          pid = step;
-        },
-      },
-    );
-    await waitUntil('the script runs', () =>
-      readFile(join(folder, 'begun')).then(
-        () => true,
-        () => false,
-      ),
-    );
-    // The runner's own way: first this, to the process that it started.
-    process.kill(pid, 'SIGINT');
-    const { status } = await started;
+    const cancel = waitUntil('the script runs', () => existsSync(join(folder, 'begun')));
+    const { status } = await run({ role: 'read', run: 'echo > begun; exec sleep 300' }, { cancel });
     expect(status).toBe(130);
     expect(await left()).toBe(0);
   });
@@ -153,7 +133,8 @@ describe('the action without a script', () => {
     const target = `postgresql://127.0.0.1:${shared().database.port}/app?sslmode=verify-full`;
     const place = { target, 'database-ca': common['ca'] ?? '' };
     const env = 'APP_USER=username\nAPP_PASSWORD=password\n';
-    const first = await run({ role: 'read', ...place, env, preset: 'pg\nurl' });
+    const job = startJob();
+    const first = await job.use({ ...common, role: 'read', ...place, env, preset: 'pg\nurl' });
     expect(first.status, first.log).toBe(0);
     expect(first.env['PGSSLROOTCERT']).toBe(common['ca']);
     const { APP_USER: user = '', APP_PASSWORD: password = '' } = first.env;
@@ -162,23 +143,68 @@ describe('the action without a script', () => {
     expect(first.raw).toContain(`::add-mask::${password}`);
     expect(first.log).not.toContain(password);
     expect(await shared().database.canLogIn({ user, password })).toBe(true);
-    const last = await run({ revoke: first.outputs['lease'] ?? '' }, { env: first.env });
+    const last = await job.use({ ...common, revoke: first.outputs['lease'] ?? '' });
     expect(last.status, last.log).toBe(0);
     expect(await left()).toBe(0);
     expect(await shared().database.canLogIn({ user, password })).toBe(false);
+    const posts = await job.finish();
+    expect(posts).toMatchObject([{ status: 0, log: '' }, { status: 0 }]);
+    expect(posts[1]?.log).toContain('An earlier step has revoked');
   });
 
-  it('writes other formats to a file of mode 0600', async () => {
-    const { status, log, outputs } = await run({ role: 'read', format: 'pgpass', output: 'login.pgpass' });
+  it('writes other formats to a file of mode 0600, names the lease, and revokes it in the post step', async () => {
+    const job = startJob();
+    const { status, log, outputs } = await job.use({
+      ...common,
+      role: 'read',
+      format: 'pgpass',
+      output: 'login.pgpass',
+    });
     expect(status, log).toBe(0);
     expect((await stat(join(folder, 'login.pgpass'))).mode & 0o777).toBe(0o600);
-    expect(outputs['lease']).toBe('');
-    expect((await run({ role: 'read', format: 'pgpass' })).status).toBe(1);
-    const { live } = shared();
-    await callPeer(live.cluster, 0, 'PUT', 'sys/leases/revoke-prefix/database/creds/read', {
-      token: live.rootToken,
-      body: { sync: true },
-    });
+    expect(outputs['lease']).toMatch(/^database\/creds\/read\//);
+    expect(await left()).toBe(1);
+    expect(await job.finish()).toMatchObject([{ status: 0 }]);
+    expect(await left()).toBe(0);
+  });
+
+  it('tolerates in the post step that another program has revoked the lease', async () => {
+    const job = startJob();
+    const { outputs } = await job.use({ ...common, role: 'read' });
+    expect((await shared().run(['db', 'revoke', outputs['lease'] ?? ''])).status).toBe(0);
+    expect(await job.finish()).toMatchObject([{ status: 0 }]);
+  });
+
+  it('fails in the post step if it cannot revoke the lease', async () => {
+    const job = startJob();
+    const { outputs } = await job.use({ ...common, role: 'read' });
+    await job.run('echo ACTIONS_ID_TOKEN_REQUEST_TOKEN=expired >> "$GITHUB_ENV"');
+    const [post] = await job.finish();
+    expect((await shared().run(['db', 'revoke', outputs['lease'] ?? ''])).status).toBe(0);
+    expect(post?.status).not.toBe(0);
+    expect(post?.log).toContain(`::error::could not confirm that ${outputs['lease'] ?? ''} is revoked`);
+  });
+
+  it('has nothing to revoke after a refused login', async () => {
+    const job = startJob();
+    expect((await job.use({ ...common, role: 'read', audience: 'https://other.example' })).status).not.toBe(0);
+    expect(await job.finish()).toMatchObject([{ status: 0, log: '' }]);
+  });
+});
+
+describe('db creds --receipt', () => {
+  it('names the lease without the password, and issues nothing if the file exists', async () => {
+    const args = ['db', 'creds', 'read', '--receipt', 'creds.json'];
+    const issued = await shared().run(args);
+    const { username, lease } = JSON.parse(issued.stdout) as {
+      username: string;
+      lease: { id: string; expires: string };
+    };
+    const receipt: unknown = JSON.parse(await readFile(join(shared().folder, 'creds.json'), 'utf8'));
+    expect(receipt).toEqual({ role: 'read', lease: lease.id, username, expires: lease.expires });
+    expect((await shared().run(['db', 'revoke', lease.id])).status).toBe(0);
+    expect((await shared().run([...args, '--output', 'unused.json'])).stderr).toContain('file-exists');
+    expect([await left(), existsSync(join(shared().folder, 'unused.json'))]).toEqual([0, false]);
   });
 });
 
@@ -249,14 +275,16 @@ describe('without quorate on the PATH', () => {
     // With what `npm test` has installed, so that nothing is fetched, and nothing of this checkout is touched.
     const checkout = await temporaryFolder();
     const parts = ['bin', 'ceremonies', 'dist', 'examples', 'node_modules', 'package.json', 'package-lock.json', 'src'];
-    const copied = [...parts, 'rolldown.config.ts', '.setup/stamps', '.setup/node'];
+    const copied = [...parts, 'action', 'rolldown.config.ts', '.setup/stamps', '.setup/node'];
     const present = copied.filter((path) => existsSync(join(ROOT, path)));
     await promisify(execFile)('cp', ['-a', '--parents', ...present, checkout], { cwd: ROOT });
     const given = { ...common, role: 'read', run: 'readlink -f "$(command -v quorate)"; echo "as $PGUSER"' };
-    const { status, log } = await runAction(given, { cwd: folder, env: job, checkout });
+    const job = new Job({ cwd: folder, env: jobEnv, checkout });
+    const { status, log } = await job.use(given);
     expect(status, log).toBe(0);
     expect(log).toContain(join(checkout, 'bin/quorate'));
     expect(log).toMatch(/^as app-/m);
+    expect((await job.run('quorate --version')).status).toBe(0);
   });
 });
 

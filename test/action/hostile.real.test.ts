@@ -1,74 +1,63 @@
 // Servers: none
 import { existsSync, readFileSync } from 'node:fs';
-import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { temporaryFolder } from '../support/cluster.ts';
-import { readAction, runAction } from './runner.ts';
+import { SECRET_INPUTS } from '../../action/inputs.ts';
+import { ACTION } from './metadata.ts';
+import { Job } from './runner.ts';
+import { createQuorateFolder } from './stand-in.ts';
 
-/** Options in one word each; what follows `=` may be anything. */
-const OPTION =
-  /^--(?:(?:address|ca|database-ca|login|mount|target|preset|env|receipt|format|output|idempotency-key)=[^]*|mask|prove)$/;
+const HOSTILE = [
+  `$(touch pwned)\`touch pwned\`"; touch pwned; '; touch pwned; " * ~ $HOME \${{ github.token }}`,
+  'x\ntouch pwned\n--keep-token\n',
+  '--help',
+  'x,file=/etc/passwd',
+];
+/** Inputs that become options as they are. The action checks the others, and may refuse them. */
+const FREE = ['address', 'ca', 'database-ca', 'login', 'mount', 'target', 'preset', 'env', 'idempotency-key', 'output'];
+const FREE_WITH_EXEC = [
+  ...SECRET_INPUTS.filter((name) => name !== 'kubernetes'),
+  ...['token-ttl', 'revoke-timeout', 'file'],
+];
+const CHECKED = Object.keys(ACTION.inputs).filter((name) => !['run', ...FREE, ...FREE_WITH_EXEC].includes(name));
 
-const common = {
-  'address': 'https://vault.example:8200',
-  'ca': 'ca.pem',
-  'audience': 'https://vault.example',
-  'login-role': 'ci',
-};
+/** Options in one argument each; anything may follow the `=`. */
+const VALUE_OPTIONS = [...FREE, ...FREE_WITH_EXEC, 'kubernetes', 'on-expiry', 'receipt', 'format'];
+const OPTION = new RegExp(`^--(?:(?:${VALUE_OPTIONS.join('|')})=[^]*|mask|prove|pristine)$`);
+
+type Given = Readonly<Record<string, string>>;
+
+const COMMON = { 'address': 'https://vault.example:8200', 'audience': 'https://vault.example', 'login-role': 'ci' };
+const [SCRIPT, REVOKE] = [{ run: 'true' }, { revoke: 'database/creds/read/x' }];
+
+const CASES: readonly { readonly inputs: readonly string[]; readonly modes: readonly Given[] }[] = [
+  { inputs: FREE, modes: [SCRIPT, {}, { format: 'url' }, REVOKE] },
+  { inputs: FREE_WITH_EXEC, modes: [SCRIPT, {}] },
+  ...CHECKED.map((name) => ({ inputs: [name], modes: [SCRIPT, {}, REVOKE, { kv: 'secret/app' }] })),
+];
 
 describe('hostile inputs', () => {
-  const HOSTILE = [
-    `$(touch pwned)\`touch pwned\`"; touch pwned; '; touch pwned; " * ~ $HOME \${{ github.token }}`,
-    'x\ntouch pwned\n',
-    '--help',
-    'x,file=/etc/passwd',
-  ];
-  /** What each is given to is an option as it stands; the others are looked at, and may be refused. */
-  const FREE = [
-    'address',
-    'ca',
-    'database-ca',
-    'login',
-    'mount',
-    'target',
-    'preset',
-    'env',
-    'idempotency-key',
-    'output',
-  ];
-  const others = Object.keys(readAction().inputs).filter((name) => name !== 'run' && !FREE.includes(name));
-
-  it.each([FREE, ...others.map((name) => [name])])('are one word, or refused, in %s', async (...inputs) => {
-    // In place of quorate, something that keeps the words it was given.
-    const path = await temporaryFolder();
-    await writeFile(join(path, 'quorate'), '#!/bin/sh\nprintf "%s\\0" "$@" > "$KEEP"\n', { mode: 0o755 });
-    const isFree = inputs.length > 1;
-    const modes = [
-      ...[{ run: 'true' }, {}],
-      ...(isFree ? [{ format: 'url' }] : []),
-      ...(inputs[0] === 'revoke' ? [] : [{ revoke: 'database/creds/read/x' }]),
-    ];
+  it.each(CASES)('are one argument, or refused, in $inputs', async ({ inputs, modes }) => {
+    const path = await createQuorateFolder('printf "%s\\0" "$@" > "$KEEP"');
+    const job = new Job({ cwd: path, path });
     for (const [index, value] of HOSTILE.entries()) {
       for (const [mode, more] of modes.entries()) {
-        const KEEP = join(path, `words-${index}-${mode}`);
+        const KEEP = join(path, `arguments-${index}-${mode}`);
         const hostile = Object.fromEntries(inputs.map((name) => [name, value]));
-        const ended = await runAction(
-          { ...common, role: 'read', ...more, ...hostile },
-          { cwd: path, env: { KEEP }, path },
-        );
+        const given: Given = { ...COMMON, role: 'read', ...more, ...hostile };
+        const { status, log } = await job.use(given, { env: { KEEP } });
         expect(existsSync(join(path, 'pwned'))).toBe(false);
         if (!existsSync(KEEP)) {
-          expect([ended.status, isFree], ended.log).toEqual([1, false]);
+          expect([status, inputs.length], log).toEqual([1, 1]);
+          expect(log).toMatch(/^::error::/m);
           continue;
         }
-        const words = readFileSync(KEEP, 'utf8').split('\0').slice(0, -1);
-        const end = words.indexOf('--');
-        const own = words.slice(3, end === -1 ? undefined : end);
-        for (const word of own) expect(word).toMatch(OPTION);
-        const [role, revoke] = [{ role: 'read', ...hostile }.role, { revoke: undefined, ...more, ...hostile }.revoke];
-        expect(words[2]).toBe(revoke ?? role);
-        expect(words[2]).not.toMatch(/^-/);
+        const args = readFileSync(KEEP, 'utf8').split('\0').slice(0, -1);
+        const own = args.slice(args[0] === 'db' ? 3 : 1, args.includes('--') ? args.indexOf('--') : undefined);
+        for (const argument of own) expect(argument).toMatch(OPTION);
+        if (args[0] !== 'db') continue;
+        expect(args[2]).toBe(given['revoke'] ?? given['role']);
+        expect(args[2]).not.toMatch(/^-/);
       }
     }
   });

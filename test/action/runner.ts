@@ -1,133 +1,171 @@
 import { spawn } from 'node:child_process';
-import { mkdir, mkdtemp, readFile, writeFile } from 'node:fs/promises';
+import { randomUUID } from 'node:crypto';
+import { mkdtempSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import * as v from 'valibot';
-import { parseDocument } from '../../src/core/documents/document.ts';
-import { readTracked, ROOT } from '../structure/source-tree.ts';
+import { createInterface } from 'node:readline';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { onTestFinished } from 'vitest';
+import { ROOT } from '../structure/source-tree.ts';
+import { ACTION, inputVariables } from './metadata.ts';
 
-const text = v.pipe(v.string(), v.minLength(1));
-const name = v.pipe(v.string(), v.regex(/^[a-z][a-z0-9-]*$/));
-
-/**
- * What GitHub takes as a composite action ("Metadata syntax for GitHub Actions"), as far as this one uses it; a member
- * that is not here is a mistake.
+/*
+ * A simulation of GitHub's runner on Linux, after its source (actions/runner: NodeScriptActionHandler, ProcessInvoker,
+ * FileCommandManager, JobExtension).
  */
-const actionSchema = v.strictObject({
-  name: text,
-  description: text,
-  author: text,
-  branding: v.strictObject({
-    icon: text,
-    color: v.picklist(['white', 'black', 'yellow', 'blue', 'green', 'orange', 'red', 'purple', 'gray-dark']),
-  }),
-  inputs: v.record(
-    name,
-    v.strictObject({ description: text, required: v.optional(v.boolean()), default: v.optional(v.string()) }),
-  ),
-  outputs: v.record(name, v.strictObject({ description: text, value: text })),
-  runs: v.strictObject({
-    using: v.literal('composite'),
-    steps: v.array(
-      v.strictObject({
-        name: text,
-        id: v.optional(name),
-        if: v.optional(text),
-        shell: v.literal('bash'),
-        env: v.optional(v.record(v.pipe(v.string(), v.regex(/^[A-Z][A-Z0-9_]*$/)), v.string()), {}),
-        run: text,
-      }),
-    ),
-  }),
-});
 
-export type Action = v.InferOutput<typeof actionSchema>;
+type Variables = Readonly<Record<string, string>>;
 
-let action: Action | undefined;
+const SIGINT_TIMEOUT_MS = 7_500;
+const SIGTERM_TIMEOUT_MS = 2_500;
+const STREAM_TIMEOUT_MS = 5_000;
 
-export const readAction = (): Action =>
-  (action ??= parseDocument(readTracked('action.yml'), actionSchema, { file: 'action.yml' }));
-
-export interface ActionRun {
+export interface StepResult {
   readonly status: number | null;
-  /** What the job's log shows: masks are applied, the commands that set them left out. */
+  /** The step's log: masked, and without the mask commands. */
   readonly log: string;
   /** Both streams as they came. */
   readonly raw: string;
-  /** What the later steps get. */
-  readonly env: Readonly<Record<string, string>>;
-  readonly outputs: Readonly<Record<string, string>>;
+  /** The variables that the step exported. */
+  readonly env: Variables;
+  readonly outputs: Variables;
+  readonly state: Variables;
 }
 
-export interface Job {
+export interface JobOptions {
   readonly cwd: string;
-  /** All variables but PATH and HOME: those of the job, and those that the runner sets. */
-  readonly env: Readonly<Record<string, string>>;
+  /** The job's variables, besides PATH, HOME and those of the runner. */
+  readonly env?: Variables;
   /** A folder that comes first on the PATH. */
   readonly path?: string;
-  /** Of the action. Default: this one. */
+  /** The action's checkout. Default: this one. */
   readonly checkout?: string;
-  /** Called with the process of each step. */
-  readonly onStart?: (pid: number) => void;
 }
 
-/**
- * Runs the steps of the action as GitHub's runner does: expressions in `env` are filled in, `run` becomes a file for
- * `bash --noprofile --norc -eo pipefail`, and the files that GITHUB_ENV, GITHUB_OUTPUT and GITHUB_PATH name are read
- * after each step. It stops at the first step that fails.
- */
-export async function runAction(given: Readonly<Record<string, string>>, job: Job): Promise<ActionRun> {
-  const { inputs, outputs: results, runs } = readAction();
-  const unknown = Object.keys(given).filter((key) => !Object.hasOwn(inputs, key));
-  if (unknown.length > 0) throw new Error(`the action has no input ${unknown.join(', ')}`);
-  const temp = await mkdtemp(join(job.cwd, 'runner-'));
-  let raw = '';
-  let path = [job.path, process.env['PATH']].filter((one) => one !== undefined).join(':');
-  const env: Record<string, string> = {};
-  const steps: Record<string, Record<string, string>> = {};
-  const evaluate = (source: string): string => {
-    const [, input, step, output] =
-      /^\$\{\{ (?:inputs\.([a-z-]+)|steps\.([a-z]+)\.outputs\.([a-z-]+)) \}\}$/.exec(source) ?? [];
-    if (input !== undefined && Object.hasOwn(inputs, input)) return given[input] ?? inputs[input]?.default ?? '';
-    if (step !== undefined && output !== undefined) return steps[step]?.[output] ?? '';
-    throw new Error(`the test knows no such expression: ${source}`);
-  };
-  let status: number | null = 0;
-  for (const [index, step] of runs.steps.entries()) {
-    const folder = join(temp, index.toString());
-    await mkdir(folder);
-    const file = async (called: string, content = ''): Promise<string> => {
-      await writeFile(join(folder, called), content);
-      return join(folder, called);
-    };
-    const script = await file('script.sh', step.run);
-    const files = {
-      GITHUB_ENV: await file('env'),
-      GITHUB_OUTPUT: await file('output'),
-      GITHUB_PATH: await file('path'),
-    };
-    const variables = {
-      PATH: path,
-      HOME: temp,
-      ...job.env,
-      ...env,
-      ...files,
-      RUNNER_TEMP: folder,
-      GITHUB_ACTIONS: 'true',
-      GITHUB_ACTION_PATH: job.checkout ?? ROOT,
-      ...Object.fromEntries(Object.entries(step.env).map(([key, value]) => [key, evaluate(value)])),
-    };
-    const words = ['--noprofile', '--norc', '-eo', 'pipefail', script];
-    const child = spawn('bash', words, { cwd: job.cwd, env: variables, stdio: ['ignore', 'pipe', 'pipe'] });
-    job.onStart?.(child.pid ?? 0);
-    for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk: Buffer) => (raw += chunk.toString()));
-    status = await new Promise((resolve) => child.on('close', resolve));
-    Object.assign(env, readFileCommands(await readFile(files.GITHUB_ENV, 'utf8')));
-    if (step.id !== undefined) steps[step.id] = readFileCommands(await readFile(files.GITHUB_OUTPUT, 'utf8'));
-    path = [...(await readFile(files.GITHUB_PATH, 'utf8')).split('\n').filter((one) => one !== ''), path].join(':');
-    if (status !== 0) break;
+export interface StepOptions {
+  /** The step's own variables. */
+  readonly env?: Variables;
+  /** Cancels the step when it resolves. */
+  readonly cancel?: Promise<unknown>;
+  /** As in a container job: cancelling ends the wait for the step, and no signal reaches it. */
+  readonly inContainer?: boolean;
+  /** A program, with its arguments, that starts the step in place of this process. */
+  readonly parent?: readonly string[];
+}
+
+/** One job. Create it inside a test: whatever it leaves running is killed when the test has finished. */
+export class Job {
+  /** RUNNER_TEMP. Longer than the path of a socket may be, as it can be on a self-hosted runner. */
+  readonly temp: string;
+  readonly #options: JobOptions;
+  readonly #trackingId = `github_${randomUUID()}`;
+  readonly #exported: Record<string, string> = {};
+  readonly #masks = new Set<string>();
+  readonly #postSteps: (() => Promise<StepResult>)[] = [];
+  #path: string;
+
+  constructor(options: JobOptions) {
+    this.#options = options;
+    this.temp = mkdtempSync(join(options.cwd, `runner-${'x'.repeat(100)}`));
+    this.#path = [options.path, process.env['PATH']].filter((one) => one !== undefined).join(':');
+    onTestFinished(() => {
+      for (const { pid } of this.processes()) kill(pid, 'SIGKILL');
+    });
   }
-  const outputs = Object.entries(results).map(([key, { value }]) => [key, evaluate(value)] as const);
-  return { status, raw, log: masked(raw), env, outputs: Object.fromEntries(outputs) };
+
+  /** A step with `uses`. Its post step runs in `finish`, whatever the result. */
+  async use(inputs: Variables, options: StepOptions = {}): Promise<StepResult> {
+    const command = (file: string): string[] => [process.execPath, join(this.#options.checkout ?? ROOT, file)];
+    const env = { ...options.env, ...inputVariables(inputs), ACTIONS_RUNTIME_TOKEN: 'for-the-cache-service' };
+    const main = await this.#step([...(options.parent ?? []), ...command(ACTION.runs.main)], { ...options, env });
+    const state = Object.fromEntries(Object.entries(main.state).map(([name, value]) => [`STATE_${name}`, value]));
+    this.#postSteps.unshift(() => this.#step(command(ACTION.runs.post), { env: { ...env, ...state } }));
+    return main;
+  }
+
+  /** A step with `run`. */
+  run(script: string, options: StepOptions = {}): Promise<StepResult> {
+    return this.#step(['bash', '--noprofile', '--norc', '-eo', 'pipefail', '-c', script], options);
+  }
+
+  /** Runs the post steps, that of the last use first. */
+  async finish(): Promise<StepResult[]> {
+    const results = [];
+    for (const post of this.#postSteps.splice(0)) results.push(await post());
+    return results;
+  }
+
+  /** The processes that the job's steps have started and that still run: the runner's orphans. */
+  processes(): { readonly pid: number; readonly args: readonly string[] }[] {
+    return readdirSync('/proc')
+      .filter((pid) => /^\d+$/.test(pid) && readProc(pid, 'environ').includes(`RUNNER_TRACKING_ID=${this.#trackingId}`))
+      .map((pid) => ({ pid: Number(pid), args: readProc(pid, 'cmdline') }));
+  }
+
+  async #step([program = '', ...args]: readonly string[], options: StepOptions): Promise<StepResult> {
+    const folder = mkdtempSync(join(this.temp, 'file-commands-'));
+    const names = ['GITHUB_ENV', 'GITHUB_OUTPUT', 'GITHUB_PATH', 'GITHUB_STATE'] as const;
+    for (const name of names) writeFileSync(join(folder, name), '');
+    const env = {
+      ...{ PATH: this.#path, HOME: this.temp, ...this.#options.env, ...this.#exported, ...options.env },
+      ...Object.fromEntries(names.map((name) => [name, join(folder, name)])),
+      ...{ GITHUB_ACTIONS: 'true', RUNNER_TEMP: this.temp, RUNNER_TRACKING_ID: this.#trackingId },
+    };
+    const child = spawn(program, args, { cwd: this.#options.cwd, env, stdio: ['ignore', 'pipe', 'pipe'] });
+    let [raw, log] = ['', ''];
+    for (const input of [child.stdout, child.stderr]) {
+      createInterface({ input }).on('line', (line) => {
+        raw += `${line}\n`;
+        log += this.#logLine(line);
+      });
+    }
+    const closed = new Promise((resolve) => child.once('close', resolve));
+    const exited = new Promise<number | null>((resolve) => child.once('exit', resolve));
+    const cancelled = (options.cancel ?? new Promise(() => undefined)).then(async () => {
+      if (options.inContainer === true) return null;
+      child.kill('SIGINT');
+      await Promise.race([exited, sleep(SIGINT_TIMEOUT_MS)]);
+      child.kill('SIGTERM');
+      await Promise.race([exited, sleep(SIGTERM_TIMEOUT_MS)]);
+      child.kill('SIGKILL');
+      return exited;
+    });
+    const status = await Promise.race([exited, cancelled]);
+    if (options.inContainer !== true) await Promise.race([closed, sleep(STREAM_TIMEOUT_MS)]);
+    for (const stream of [child.stdout, child.stderr]) stream.destroy();
+
+    const read = (name: (typeof names)[number]): string => readFileSync(join(folder, name), 'utf8');
+    const exported = readFileCommands(read('GITHUB_ENV'));
+    if ('NODE_OPTIONS' in exported) throw new Error('the runner refuses NODE_OPTIONS in GITHUB_ENV');
+    Object.assign(this.#exported, exported);
+    this.#path = [...read('GITHUB_PATH').split('\n').filter(Boolean), this.#path].join(':');
+    const [outputs, state] = [readFileCommands(read('GITHUB_OUTPUT')), readFileCommands(read('GITHUB_STATE'))];
+    return { status, raw, log, env: exported, outputs, state };
+  }
+
+  /** A mask applies to the rest of the job; a secret that comes before its mask shows. */
+  #logLine(line: string): string {
+    const [, escaped] = /^\s*::add-mask::(.*)$/.exec(line) ?? [];
+    if (escaped === undefined) return `${[...this.#masks].reduce((text, one) => text.replaceAll(one, '***'), line)}\n`;
+    const mask = escaped.replaceAll('%0A', '\n').replaceAll('%0D', '\r').replaceAll('%25', '%');
+    for (const part of mask.split(/[\r\n]/)) if (part.trim() !== '') this.#masks.add(part.trim());
+    return '';
+  }
+}
+
+function readProc(pid: string, file: string): string[] {
+  try {
+    return readFileSync(`/proc/${pid}/${file}`, 'utf8').split('\0');
+  } catch {
+    return [];
+  }
+}
+
+function kill(pid: number, signal: NodeJS.Signals): void {
+  try {
+    process.kill(pid, signal);
+  } catch {
+    // It has exited since it was listed.
+  }
 }
 
 /** `NAME=value` and `NAME<<MARK`, lines, `MARK`. */
@@ -150,18 +188,4 @@ export function readFileCommands(content: string): Record<string, string> {
     index = end;
   }
   return found;
-}
-
-/** Everything after a mask is struck out, as the runner does it; a secret before its mask shows. */
-function masked(raw: string): string {
-  const masks: string[] = [];
-  return raw
-    .split('\n')
-    .flatMap((line) => {
-      const [, mask] = /^::add-mask::(.*)$/.exec(line) ?? [];
-      if (mask === undefined) return [masks.reduce((shown, one) => shown.replaceAll(one, '***'), line)];
-      masks.push(mask.replaceAll('%0A', '\n').replaceAll('%0D', '\r').replaceAll('%25', '%'));
-      return [];
-    })
-    .join('\n');
 }
