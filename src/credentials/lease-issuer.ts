@@ -31,7 +31,7 @@ export function leaseIssuer<T extends { readonly lease: Lease }>(
     const login =
       previous === undefined
         ? context.login.current.retain()
-        : await logInForReplacement(context.login, lastLogin, previous.lifetime.expiresAt, options);
+        : await logInForReplacement(context.login, lastLogin, previous.expiresAt, options);
     const createToken = async (): Promise<LeaseToken> => {
       if (key !== undefined && tokenRole !== undefined) {
         return createChildToken(login.session, { tokenRole, ttlMs }, options);

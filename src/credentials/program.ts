@@ -17,7 +17,7 @@ export const STOP_SIGNALS: ReadonlySet<NodeJS.Signals> = new Set([...TERMINAL_SI
 /** One start of the user's program, with the processes that it creates. */
 export class Program {
   readonly job: Job;
-  /** Resolves when the program has exited, and after a request to stop, when its other processes have too. */
+  /** Resolves when the program has exited, and after a stop request or a fatal signal, when its other processes have too. */
   readonly ended: Promise<JobEnd>;
   readonly #warn: (text: string) => void;
   readonly #gone = new AbortController();
@@ -31,7 +31,7 @@ export class Program {
     this.ended = job.ended.then(async (end) => {
       // After Ctrl-C, the program's exit may be seen before quorate's own SIGINT.
       await setImmediate();
-      if (this.#isStopping || (end.signal !== null && STOP_SIGNALS.has(end.signal))) await this.#awaitOthers();
+      if (this.#isStopping || end.signal !== null) await this.#awaitOthers();
       guard.dismiss();
       this.#gone.abort();
       return end;

@@ -118,11 +118,10 @@ export class Slot {
 
   /** Issues the replacement. @returns undefined if none is needed or available. Throws only bugs. */
   async issueNext(signal: AbortSignal): Promise<JobCredential | undefined> {
-    const { credential: previous } = this;
     const { clock } = this.#options;
     if (this.state === 'current') {
       // After an outage a renewal may succeed, and make the replacement needless.
-      await previous.lifetime.renew?.();
+      await this.credential.lifetime.renew?.();
       if (clock.now() < this.#before(this.#leadMs) && !this.isNearlyDue) {
         this.failures = 0;
         return undefined;
@@ -131,7 +130,7 @@ export class Slot {
     try {
       // A server that hangs must not use up the time in which another one becomes active.
       const timeout = Math.max(2_000, Math.min(10_000, this.#leadMs / 3));
-      const next = await this.#provider({ signal, timeout, previous });
+      const next = await this.#provider({ signal, timeout, previous: { expiresAt: this.expiresAt } });
       if (this.state === 'changed' || next.lifetime.expiresAt > Math.max(this.expiresAt, clock.now())) return next;
       this.reject(next, 'the server issues none that lasts longer');
       // The limit is that of a CA or a role, which an immediate retry would not change.

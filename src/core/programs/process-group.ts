@@ -8,8 +8,8 @@ interface ProcessEntry {
   readonly session: number;
   /** The foreground process group of its terminal. */
   readonly foreground: number;
-  /** With the PID, unique since boot. */
-  readonly startTime: string;
+  /** Clock ticks since boot. It distinguishes processes that had the same PID. */
+  readonly startTime: number;
 }
 
 /** Returns undefined for a process that has exited, even if its parent has not collected it. */
@@ -20,7 +20,7 @@ function readProcess(pid: number | 'self'): ProcessEntry | undefined {
     const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
     const [parent = 0, group = 0, session = 0, , foreground = 0] = fields.slice(1, 6).map(Number);
     if (fields[0] === 'Z') return undefined;
-    return { pid: Number.parseInt(stat, 10), parent, group, session, foreground, startTime: fields[19] ?? '' };
+    return { pid: Number.parseInt(stat, 10), parent, group, session, foreground, startTime: Number(fields[19]) };
   } catch {
     return undefined;
   }
@@ -67,13 +67,15 @@ export class ProcessGroup {
   readonly #leader: number;
   readonly #isSession: boolean;
   readonly #isLeaderRunning: () => boolean;
+  readonly #startTime: number;
   /** Start times by PID. A process stays a member after its parent has exited. */
-  #known = new Map<number, string>();
+  #known = new Map<number, number>();
 
   constructor(leader: number, isSession: boolean, isLeaderRunning: () => boolean) {
     this.#leader = leader;
     this.#isSession = isSession;
     this.#isLeaderRunning = isLeaderRunning;
+    this.#startTime = isSession ? 0 : (readProcess(leader)?.startTime ?? Infinity);
   }
 
   /** Sends the signal to each member once. */
@@ -99,14 +101,15 @@ export class ProcessGroup {
     if (this.#isSession) return all.filter(({ session }) => session === this.#leader);
     const self = readProcess('self');
     const inSession = all.filter(({ session }) => session === self?.session);
-    const pids = new Set(inSession.map(({ pid }) => pid));
+    // As PID 1 of a container, quorate adopts orphans itself.
+    const parents = new Set(inSession.map(({ pid }) => pid).filter((pid) => pid !== 1));
     const members = new Set(
       inSession.filter(
         ({ pid, parent, group, startTime }) =>
           this.#known.get(pid) === startTime ||
           (pid === this.#leader && this.#isLeaderRunning()) ||
-          // An orphan in a group that the shell created for quorate. The rest of a pipeline has the shell as its parent.
-          (group === process.pid && pid !== process.pid && !pids.has(parent)),
+          // An orphan in a group that the shell created for quorate. The rest of a pipeline has started earlier.
+          (group === process.pid && pid !== process.pid && startTime >= this.#startTime && !parents.has(parent)),
       ),
     );
     const children = Map.groupBy(inSession, ({ parent }) => parent);
