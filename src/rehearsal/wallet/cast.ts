@@ -26,14 +26,9 @@ export const FOLDERS = {
   mail: 'mail',
   handover: 'handover',
   records: 'records',
-  /** Links to this quorate and this Node. */
-  bin: 'bin',
 } as const;
 
 export const FILES = {
   program: 'frost-node.cjs',
-  log: 'commands.log',
   allowedSigners: 'allowed_signers',
-  /** In the folder of each cluster. */
-  operatorToken: 'operator.token',
 } as const;

@@ -2,7 +2,7 @@ import { relative } from 'node:path';
 import type { MadeUpCustodian } from '../custodians.ts';
 import { shownPath } from '../../core/layout.ts';
 import { FILES, FOLDERS, NODES, type RehearsalNode, WALLET } from './cast.ts';
-import { quoteWord } from './command-line.ts';
+import { quoteWord } from '../scenario/command-line.ts';
 
 /* The command lines that both the steps and the suggestions after --keep are made of. */
 

@@ -2,8 +2,9 @@ import { relative } from 'node:path';
 import { renderYaml } from '../../core/documents/document.ts';
 import { type MadeUpCustodian, personNamed } from '../custodians.ts';
 import { CA_FILE } from '../layout.ts';
+import { OPERATOR_TOKEN_FILE } from '../scenario/server.ts';
 import { REHEARSAL_CLUSTER } from '../script.ts';
-import { BACKUP_THRESHOLD, FILES, FOLDERS, type RehearsalNode, WALLET } from './cast.ts';
+import { BACKUP_THRESHOLD, FOLDERS, type RehearsalNode, WALLET } from './cast.ts';
 
 export interface EnrolledNode extends RehearsalNode {
   /** The address of its cluster. */
@@ -54,7 +55,7 @@ function nameCluster({ region }: RehearsalNode): string {
 function describeCluster({ region, address }: EnrolledNode): object {
   return {
     ca: `${region}/${CA_FILE}`,
-    auth: { method: 'token-file', file: `${region}/${FILES.operatorToken}` },
+    auth: { method: 'token-file', file: `${region}/${OPERATOR_TOKEN_FILE}` },
     peers: [{ name: `${region}-1`, address }],
   };
 }

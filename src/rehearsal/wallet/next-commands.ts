@@ -1,13 +1,8 @@
 import { pieceName } from '../../config/wallet-backup.ts';
 import { type MadeUpCustodian, personNamed } from '../custodians.ts';
+import type { NextCommands } from '../scenario/next-commands.ts';
 import { NODES, NORTH, WALLET } from './cast.ts';
 import { buildNodeCommand, buildRefreshCommand, buildSignCommand, RELAY_COMMAND, selectKeyring } from './commands.ts';
-
-export interface NextCommands {
-  readonly title: string;
-  /** For one shell in the rehearsal's folder, in this order. */
-  readonly commands: readonly string[];
-}
 
 /** Suggests commands for a kept rehearsal. `backup` is the folder of north's backup. */
 export function suggestCommands(directory: string, people: readonly MadeUpCustodian[], backup: string): NextCommands[] {

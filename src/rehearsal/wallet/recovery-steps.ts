@@ -9,7 +9,7 @@ import { personNamed } from '../custodians.ts';
 import { BACKUP_THRESHOLD, FILES, FOLDERS, NODES, NORTH, OPERATOR, WALLET } from './cast.ts';
 import { buildNodeCommand, buildSignCommand, buildSignerOptions, selectKeyring } from './commands.ts';
 import type { Scene } from './scene.ts';
-import { createCancelledError } from './shell.ts';
+import { createCancelledError } from '../scenario/shell.ts';
 import { enrollNode } from './wallet-steps.ts';
 
 /* The steps from the loss of a node to the verified record of its restore. */

@@ -1,20 +1,15 @@
-import { basename, delimiter, join } from 'node:path';
-import { QuorateError } from '../../core/errors.ts';
-import { hangingLines } from '../../core/layout.ts';
-import type { RunProgram } from '../../core/programs/run.ts';
-import { type Flavour, FLAVOUR_NAMES } from '../../vault/flavour.ts';
+import { basename, join } from 'node:path';
+import { PACKAGE_FOLDER } from '../../core/build.ts';
+import { FLAVOUR_NAMES } from '../../vault/flavour.ts';
 import type { ThrowawayCluster } from '../cluster.ts';
 import { createCustodians, type MadeUpCustodians } from '../custodians.ts';
 import { writeKept } from '../kept.ts';
-import { emptyFolder } from '../layout.ts';
-import type { ServerChoice } from '../server-choice.ts';
+import { runScenario, type ScenarioOptions, type ScenarioResult, type ScenarioRun } from '../scenario/scenario.ts';
+import { startUnsealedServer } from '../scenario/server.ts';
 import { FILES, FOLDERS, NODES, OPERATOR } from './cast.ts';
-import { startNodeCluster } from './clusters.ts';
-import { type NextCommands, suggestCommands } from './next-commands.ts';
+import { suggestCommands } from './next-commands.ts';
 import { destroyNode, replaceSigningKey, restoreShare, signAndVerifyRecord } from './recovery-steps.ts';
 import type { Scene } from './scene.ts';
-import { createCancelledError, Shell } from './shell.ts';
-import { type RehearsedStep, Transcript } from './transcript.ts';
 import {
   backUpShares,
   drillBackup,
@@ -25,23 +20,8 @@ import {
   type WalletSignature,
 } from './wallet-steps.ts';
 
-interface WalletRehearsalOptions {
-  /** A new or empty folder. Everything is written there. */
-  readonly directory: string;
-  readonly server: ServerChoice;
-  readonly run: RunProgram;
-  /** The user's PATH, for gpg and ssh-keygen. */
-  readonly searchPath: string | undefined;
-  readonly keep: boolean;
-  readonly say: (line: string) => void;
-  readonly signal: AbortSignal;
-}
-
-export interface WalletRehearsal {
+export interface WalletRehearsal extends ScenarioResult {
   readonly scenario: 'wallet';
-  readonly directory: string;
-  readonly server: Flavour;
-  readonly steps: readonly RehearsedStep[];
   /** The Ed25519 key from the key generation, in hexadecimal. */
   readonly publicKey: string;
   readonly signatures: readonly WalletSignature[];
@@ -50,12 +30,6 @@ export interface WalletRehearsal {
   /** The folder of the restore's record. */
   readonly record: string;
   readonly recordVerified: boolean;
-  readonly log: string;
-  /** Whether all signatures and the record verify. */
-  readonly verified: boolean;
-  readonly kept: boolean;
-  /** Empty unless the clusters are kept. */
-  readonly next: readonly NextCommands[];
 }
 
 /**
@@ -63,61 +37,41 @@ export interface WalletRehearsal {
  * command or agent is left running, unless the rehearsal completes and is to be kept.
  * @throws QuorateError `program-failed` when a command fails; `cancelled`; as `startCluster` and `createCustodians`.
  */
-export async function rehearseWallet(options: WalletRehearsalOptions): Promise<WalletRehearsal> {
-  const { server, run, keep, say } = options;
-  if (options.directory.includes(delimiter)) {
-    throw new QuorateError('usage', `the rehearsal's folder goes on PATH, so its path cannot contain "${delimiter}"`, {
-      hint: 'Name another folder with --directory.',
-    });
-  }
-  const directory = await emptyFolder(options.directory);
-  const intro = `Starting two clusters of ${FLAVOUR_NAMES[server.flavour]}, for the nodes north and south, in ${directory}`;
-  for (const line of hangingLines('', intro)) say(line);
+export function rehearseWallet(options: ScenarioOptions): Promise<WalletRehearsal> {
+  return runScenario(options, {
+    servers: `two clusters of ${FLAVOUR_NAMES[options.server.flavour]}, for the nodes north and south,`,
+    links: { [FILES.program]: join(PACKAGE_FOLDER, 'dist', 'examples', FILES.program) },
+    perform: (run) => perform(options, run),
+  });
+}
 
-  // Also aborted after a failure, to stop the work that runs beside the failed command.
-  const finished = new AbortController();
-  const signal = AbortSignal.any([options.signal, finished.signal]);
-  const shell = await Shell.open(directory, options.searchPath);
+async function perform(
+  { server, run, keep }: ScenarioOptions,
+  { directory, transcript, log, signal, onDiscard }: ScenarioRun,
+): Promise<WalletRehearsal> {
   const names = [OPERATOR, ...NODES.flatMap(({ custodians }) => custodians)];
   const creating = createCustodians({ folder: join(directory, FOLDERS.people), names, run, signal });
-  const starting = NODES.map(({ region }) => startNodeCluster(join(directory, region), server, signal));
-  let kept = false;
-  try {
-    const [custodians, clusters] = await Promise.all([creating, Promise.all(starting)]);
-    const addresses = new Map(clusters.map(({ folder, peers }) => [basename(folder), peers[0]?.address ?? '']));
-    const log = join(directory, FILES.log);
-    const transcript = new Transcript(shell, log, say);
-    const scene = { directory, addresses, people: custodians.people, transcript, signal };
-    const { backup, record, ...result } = await Promise.race([runSteps(scene), rejectOnAbort(signal)]);
-    if (keep) await keepRunning(directory, clusters, custodians);
-    kept = keep;
-    return {
-      scenario: 'wallet',
-      directory,
-      server: server.flavour,
-      steps: transcript.steps,
-      ...result,
-      backup: join(directory, backup),
-      record: join(directory, record),
-      log,
-      verified: result.recordVerified && result.signatures.every(({ verified }) => verified),
-      kept,
-      next: kept ? suggestCommands(directory, custodians.people, backup) : [],
-    };
-  } catch (error) {
-    // Ctrl-C also reaches gpg and ssh-keygen, whose failure would hide the cause.
-    throw options.signal.aborted ? createCancelledError() : error;
-  } finally {
-    finished.abort();
-    await shell.close();
-    if (!kept) {
-      // A start that failed has cleaned up after itself.
-      await Promise.allSettled([
-        creating.then((custodians) => custodians.leave()),
-        ...starting.map(async (cluster) => (await cluster).discard()),
-      ]);
-    }
-  }
+  const starting = NODES.map(({ region }) => startUnsealedServer(join(directory, region), server, signal));
+  onDiscard(async () => (await creating).leave());
+  for (const cluster of starting) onDiscard(async () => (await cluster).discard());
+  const [custodians, clusters] = await Promise.all([creating, Promise.all(starting)]);
+  const addresses = new Map(clusters.map(({ folder, peers }) => [basename(folder), peers[0]?.address ?? '']));
+  const scene = { directory, addresses, people: custodians.people, transcript, signal };
+  const { backup, record, ...result } = await runSteps(scene);
+  if (keep) await keepRunning(directory, clusters, custodians);
+  return {
+    scenario: 'wallet',
+    directory,
+    server: server.flavour,
+    steps: transcript.steps,
+    ...result,
+    backup: join(directory, backup),
+    record: join(directory, record),
+    log,
+    verified: result.recordVerified && result.signatures.every(({ verified }) => verified),
+    kept: keep,
+    next: keep ? suggestCommands(directory, custodians.people, backup) : [],
+  };
 }
 
 async function runSteps(
@@ -150,14 +104,4 @@ async function keepRunning(
     folders: folders.map((name) => join(directory, name)),
   });
   await Promise.all([custodians.keep(), ...clusters.map((cluster) => cluster.releaseWatchdog())]);
-}
-
-function rejectOnAbort(signal: AbortSignal): Promise<never> {
-  return new Promise((_resolve, reject) => {
-    const cancel = (): void => {
-      reject(createCancelledError());
-    };
-    if (signal.aborted) cancel();
-    else signal.addEventListener('abort', cancel, { once: true });
-  });
 }

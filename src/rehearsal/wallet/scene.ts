@@ -1,5 +1,5 @@
 import type { MadeUpCustodian } from '../custodians.ts';
-import type { Transcript } from './transcript.ts';
+import type { Transcript } from '../scenario/transcript.ts';
 
 /** The surroundings of the steps: running clusters and made-up people. */
 export interface Scene {

@@ -1,6 +1,5 @@
 import { relative } from 'node:path';
-import { FOLDERS } from './cast.ts';
-import { quoteWord, wrapCommand } from './command-line.ts';
+import { renderNextCommands } from '../scenario/next-commands.ts';
 import type { WalletRehearsal } from './rehearse.ts';
 
 /** Renders the result of a wallet rehearsal for people. */
@@ -19,20 +18,7 @@ export function renderSummary(rehearsal: WalletRehearsal, elapsedMs: number): st
     `  output      ${relative(directory, log)} has the output of every command`,
     '',
     ...(kept
-      ? renderNextCommands(rehearsal)
+      ? renderNextCommands(directory, rehearsal.next, 'clusters')
       : ['  The clusters are stopped. Delete the folder when you no longer need it.']),
   ];
-}
-
-function renderNextCommands({ directory, next }: WalletRehearsal): string[] {
-  const folder = quoteWord(directory);
-  const groups = [
-    { title: 'The clusters are running', commands: [`cd ${folder}`, `export PATH="$PWD/${FOLDERS.bin}:$PATH"`] },
-    ...next,
-    { title: 'Stop the clusters, and delete the files', commands: [`quorate rehearse --stop ${folder}`] },
-  ];
-  return groups.flatMap(({ title, commands }) => [
-    `  # ${title}`,
-    ...commands.flatMap((command) => wrapCommand(command, '  ', '      ')),
-  ]);
 }

@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process';
 import { expect, it } from 'vitest';
-import { quoteWord, wrapCommand } from '../../../src/rehearsal/wallet/command-line.ts';
+import { quoteWord, wrapCommand } from '../../../src/rehearsal/scenario/command-line.ts';
 
 const runInShell = (script: string): string => execFileSync('/bin/sh', ['-c', script], { encoding: 'utf8' });
 

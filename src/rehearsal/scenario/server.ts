@@ -7,13 +7,15 @@ import { partOf } from '../../vault/responses.ts';
 import { startCluster, type ThrowawayCluster } from '../cluster.ts';
 import type { ServerChoice } from '../server-choice.ts';
 import { openSinglePeer } from '../single-peer.ts';
-import { FILES } from './cast.ts';
+
+/** In the folder of the cluster. */
+export const OPERATOR_TOKEN_FILE = 'operator.token';
 
 /**
- * Starts and unseals a node's cluster of one peer, and writes a root token for the operator into its folder.
+ * Starts and unseals a cluster of one peer, and writes a root token for the operator into its folder.
  * @throws QuorateError as `startCluster`; then no server is left.
  */
-export async function startNodeCluster(
+export async function startUnsealedServer(
   folder: string,
   server: ServerChoice,
   signal: AbortSignal,
@@ -21,14 +23,14 @@ export async function startNodeCluster(
   const cluster = await startCluster({ ...server, folder, peers: 1, signal });
   const peer = connectPeer({ name: folder, address: cluster.peers[0]?.address ?? '', ca: cluster.caFile });
   try {
-    // The wallet's quorate.yaml describes both clusters, and a second file would mislead.
+    // The scenario writes its own quorate.yaml, and a second file would mislead.
     await rm(cluster.configFile);
     const session = await openSinglePeer(peer, signal);
     const created = await session.request('POST', 'auth/token/create-orphan', { policies: ['root'] });
     session.close();
     const token = partOf(created, 'auth')['client_token'];
     if (typeof token !== 'string') throw new QuorateError('server-response', 'the temporary server issued no token');
-    await writeExclusive(join(cluster.folder, FILES.operatorToken), token);
+    await writeExclusive(join(cluster.folder, OPERATOR_TOKEN_FILE), token);
     return cluster;
   } catch (error) {
     await cluster.discard();

@@ -6,10 +6,18 @@ import { text } from 'node:stream/consumers';
 import { PACKAGE_FOLDER } from '../../core/build.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { Watchdog } from '../watchdog.ts';
-import { FILES, FOLDERS } from './cast.ts';
+
+/** The folder with links to this quorate and this Node. It comes first on the commands' PATH. */
+export const BIN_FOLDER = 'bin';
 
 /** Waits for a line, so that no command starts before the watchdog knows its process group. */
 const GATE = 'read -r go || exit; exec </dev/null';
+
+export interface ShellExtras {
+  /** The targets of more links, by their path in the rehearsal's folder. */
+  readonly links: Readonly<Record<string, string>>;
+  readonly variables?: Readonly<Record<string, string>>;
+}
 
 export interface Outcome {
   /** Null if a signal terminated the command. */
@@ -27,17 +35,18 @@ export class Shell {
   readonly #env: Readonly<Record<string, string>>;
   readonly #watchdog: Watchdog;
   readonly #running = new Map<ChildProcess, Promise<unknown>>();
-  #isClosed = false;
+  #closing: Promise<void> | undefined;
 
-  /** Links this quorate, this Node and the example node into the folder. Links also work on a `noexec` mount. */
-  static async open(directory: string, searchPath = '/usr/bin:/bin'): Promise<Shell> {
-    const bin = join(directory, FOLDERS.bin);
+  /** Links this quorate, this Node and the scenario's programs into the folder. Links also work on a `noexec` mount. */
+  static async open(directory: string, { links, variables }: ShellExtras, searchPath = '/usr/bin:/bin'): Promise<Shell> {
+    const bin = join(directory, BIN_FOLDER);
     await mkdir(bin);
     await symlink(join(PACKAGE_FOLDER, 'bin', 'quorate'), join(bin, 'quorate'));
     await symlink(process.execPath, join(bin, 'node'));
-    await symlink(join(PACKAGE_FOLDER, 'dist', 'examples', FILES.program), join(directory, FILES.program));
+    for (const [path, target] of Object.entries(links)) await symlink(target, join(directory, path));
     // No other variable is inherited: the user's tokens, addresses, agents and key rings must stay out of reach.
     const env = {
+      ...variables,
       PATH: `${bin}${delimiter}${searchPath}`,
       HOME: directory,
       TMPDIR: directory,
@@ -75,8 +84,11 @@ export class Shell {
   }
 
   /** Kills the commands that still run, and waits until they have exited. */
-  async close(): Promise<void> {
-    this.#isClosed = true;
+  close(): Promise<void> {
+    return (this.#closing ??= this.#killAll());
+  }
+
+  async #killAll(): Promise<void> {
     for (const group of this.#listGroups()) {
       try {
         process.kill(group, 'SIGKILL');
@@ -89,7 +101,7 @@ export class Shell {
   }
 
   #assertOpen(): void {
-    if (this.#isClosed) throw createCancelledError();
+    if (this.#closing !== undefined) throw createCancelledError();
   }
 
   #listGroups(): number[] {

@@ -52,7 +52,7 @@ export class Transcript {
     for (const line of wrapCommand(command, `${INDENT}${by}$ `, INDENT.repeat(2))) this.#say(line);
     const outcome = await this.#shell.run(command);
     entry.status = outcome.status;
-    // Shares only pass through pipes between the commands, so this output has no secret.
+    // Secrets only pass through pipes and files between the commands, so this output has no secret.
     const text = `${by}$ ${command}\n${outcome.stderr}${outcome.stdout}[exit status ${outcome.status}]\n\n`;
     await appendFile(this.#logFile, text, { mode: 0o600 });
     return outcome;

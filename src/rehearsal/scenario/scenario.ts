@@ -1,0 +1,90 @@
+import { delimiter, join } from 'node:path';
+import { QuorateError } from '../../core/errors.ts';
+import { hangingLines } from '../../core/layout.ts';
+import type { RunProgram } from '../../core/programs/run.ts';
+import type { Flavour } from '../../vault/flavour.ts';
+import { emptyFolder } from '../layout.ts';
+import type { ServerChoice } from '../server-choice.ts';
+import type { NextCommands } from './next-commands.ts';
+import { createCancelledError, Shell, type ShellExtras } from './shell.ts';
+import { type RehearsedStep, Transcript } from './transcript.ts';
+
+const LOG_FILE = 'commands.log';
+
+export interface ScenarioOptions {
+  /** A new or empty folder. Everything is written there. */
+  readonly directory: string;
+  readonly server: ServerChoice;
+  readonly run: RunProgram;
+  /** The user's PATH, for standard programs such as gpg. */
+  readonly searchPath: string | undefined;
+  readonly keep: boolean;
+  readonly say: (line: string) => void;
+  readonly signal: AbortSignal;
+}
+
+/** The fields that every scenario's result has. */
+export interface ScenarioResult {
+  readonly directory: string;
+  readonly server: Flavour;
+  readonly steps: readonly RehearsedStep[];
+  readonly log: string;
+  /** Whether all checks of the scenario passed. */
+  readonly verified: boolean;
+  readonly kept: boolean;
+  /** Empty unless the servers are kept. */
+  readonly next: readonly NextCommands[];
+}
+
+export interface ScenarioRun {
+  readonly directory: string;
+  readonly transcript: Transcript;
+  readonly log: string;
+  /** Aborted by Ctrl-C, and also after a failure, to stop the work that runs beside the failed command. */
+  readonly signal: AbortSignal;
+  /** Registers a cleanup that runs when all commands have exited, unless the scenario completes and is kept. */
+  readonly onDiscard: (cleanUp: () => Promise<unknown>) => void;
+}
+
+interface Scenario<Result> extends ShellExtras {
+  /** Completes "Starting ...". */
+  readonly servers: string;
+  readonly perform: (run: ScenarioRun) => Promise<Result>;
+}
+
+/**
+ * Runs a scenario in its folder. No server or command is left running, unless it completes and is to be kept.
+ * @throws QuorateError `usage` or `file-exists` for an unsuitable folder; `cancelled`; as `scenario.perform`.
+ */
+export async function runScenario<Result>(options: ScenarioOptions, scenario: Scenario<Result>): Promise<Result> {
+  if (options.directory.includes(delimiter)) {
+    throw new QuorateError('usage', `the rehearsal's folder goes on PATH, so its path cannot contain "${delimiter}"`, {
+      hint: 'Name another folder with --directory.',
+    });
+  }
+  const directory = await emptyFolder(options.directory);
+  for (const line of hangingLines('', `Starting ${scenario.servers} in ${directory}`)) options.say(line);
+
+  const finished = new AbortController();
+  const signal = AbortSignal.any([options.signal, finished.signal]);
+  const shell = await Shell.open(directory, scenario, options.searchPath);
+  // Closing the shell makes the step in progress fail. The `finally` below reports a failure to close.
+  signal.addEventListener('abort', () => void shell.close().catch(() => undefined));
+  const log = join(directory, LOG_FILE);
+  const transcript = new Transcript(shell, log, options.say);
+  const cleanUps: (() => Promise<unknown>)[] = [];
+  let kept = false;
+  try {
+    const result = await scenario.perform({ directory, transcript, log, signal, onDiscard: (one) => cleanUps.push(one) });
+    kept = options.keep;
+    return result;
+  } catch (error) {
+    // Ctrl-C also reaches programs such as gpg, whose failure would hide the cause.
+    throw options.signal.aborted ? createCancelledError() : error;
+  } finally {
+    finished.abort();
+    await shell.close();
+    // The cleanup of a failed start rejects too; that start has cleaned up after itself.
+    if (!kept) await Promise.allSettled(cleanUps.map((cleanUp) => cleanUp()));
+  }
+}
