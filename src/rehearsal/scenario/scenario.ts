@@ -5,7 +5,6 @@ import type { RunProgram } from '../../core/programs/run.ts';
 import type { Flavour } from '../../vault/flavour.ts';
 import { emptyFolder } from '../layout.ts';
 import type { ServerChoice } from '../server-choice.ts';
-import type { NextCommands } from './next-commands.ts';
 import { createCancelledError, Shell, type ShellExtras } from './shell.ts';
 import { type RehearsedStep, Transcript } from './transcript.ts';
 
@@ -21,6 +20,12 @@ export interface ScenarioOptions {
   readonly keep: boolean;
   readonly say: (line: string) => void;
   readonly signal: AbortSignal;
+}
+
+export interface NextCommands {
+  readonly title: string;
+  /** For one shell in the rehearsal's folder, in this order. */
+  readonly commands: readonly string[];
 }
 
 /** The fields that every scenario's result has. */
@@ -75,7 +80,13 @@ export async function runScenario<Result>(options: ScenarioOptions, scenario: Sc
   const cleanUps: (() => Promise<unknown>)[] = [];
   let kept = false;
   try {
-    const result = await scenario.perform({ directory, transcript, log, signal, onDiscard: (one) => cleanUps.push(one) });
+    const result = await scenario.perform({
+      directory,
+      transcript,
+      log,
+      signal,
+      onDiscard: (one) => cleanUps.push(one),
+    });
     kept = options.keep;
     return result;
   } catch (error) {

@@ -38,7 +38,11 @@ export class Shell {
   #closing: Promise<void> | undefined;
 
   /** Links this quorate, this Node and the scenario's programs into the folder. Links also work on a `noexec` mount. */
-  static async open(directory: string, { links, variables }: ShellExtras, searchPath = '/usr/bin:/bin'): Promise<Shell> {
+  static async open(
+    directory: string,
+    { links, variables }: ShellExtras,
+    searchPath = '/usr/bin:/bin',
+  ): Promise<Shell> {
     const bin = join(directory, BIN_FOLDER);
     await mkdir(bin);
     await symlink(join(PACKAGE_FOLDER, 'bin', 'quorate'), join(bin, 'quorate'));

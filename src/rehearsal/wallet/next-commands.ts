@@ -1,6 +1,6 @@
 import { pieceName } from '../../config/wallet-backup.ts';
 import { type MadeUpCustodian, personNamed } from '../custodians.ts';
-import type { NextCommands } from '../scenario/next-commands.ts';
+import type { NextCommands } from '../scenario/scenario.ts';
 import { NODES, NORTH, WALLET } from './cast.ts';
 import { buildNodeCommand, buildRefreshCommand, buildSignCommand, RELAY_COMMAND, selectKeyring } from './commands.ts';
 
