@@ -25,6 +25,8 @@ const schema = v.strictObject({
       config: v.string(),
     }),
   ),
+  /** The folder of a PostgreSQL server that was started with `markPostgres`. */
+  postgres: v.optional(v.string()),
   gnupgHomes: v.array(v.string()),
   /** More folders whose files are useless without the servers, including files that are written later. */
   folders: v.optional(v.array(v.string())),
@@ -34,6 +36,22 @@ const schema = v.strictObject({
 
 type KeptCluster = Omit<v.InferOutput<typeof schema>, 'quorate'>;
 export type KeptPeer = KeptCluster['peers'][number];
+
+interface KeptServer {
+  readonly name: string;
+  /** The signal for an orderly shutdown. */
+  readonly stopSignal: NodeJS.Signals;
+  /** Identifies its process by the arguments and the process's folder in /proc. */
+  readonly matches: (args: readonly string[], proc: string) => boolean | Promise<boolean>;
+}
+
+/**
+ * Builds the argument by which `stopKept` identifies a PostgreSQL server: a custom setting, which has no effect. Its
+ * working directory cannot be used, because root in a container may not read that of another user's process.
+ */
+export function markPostgres(folder: string): string {
+  return `--quorate.rehearsal=${folder}`;
+}
 
 /** Writes what a kept cluster consists of, with all that now lies in its folder; returns the file's path. */
 export async function writeKept(cluster: Omit<KeptCluster, 'made'>): Promise<string> {
@@ -45,8 +63,9 @@ export async function writeKept(cluster: Omit<KeptCluster, 'made'>): Promise<str
 }
 
 /** Folders in which everything belongs to the cluster, whenever it was written. */
-function ownFolders({ peers, gnupgHomes, folders = [] }: Omit<KeptCluster, 'made'>): ReadonlySet<string> {
-  return new Set([...peers.map(({ config }) => dirname(config)), ...gnupgHomes, ...folders]);
+function ownFolders({ peers, postgres, gnupgHomes, folders = [] }: Omit<KeptCluster, 'made'>): ReadonlySet<string> {
+  const servers = [...peers.map(({ config }) => dirname(config)), ...(postgres === undefined ? [] : [postgres])];
+  return new Set([...servers, ...gnupgHomes, ...folders]);
 }
 
 /** Every file and link below `folder`, but for those in the folders `without`. */
@@ -61,7 +80,7 @@ async function filesBelow(folder: string, without: ReadonlySet<string>): Promise
 }
 
 interface Stopped {
-  /** The names of the peers that were running. */
+  /** The names of the servers that were running. */
   readonly stopped: readonly string[];
   /** Files that the rehearsal did not make, relative to the folder; they are still there. */
   readonly left: readonly string[];
@@ -82,8 +101,9 @@ export async function stopKept(folder: string, run: RunProgram, standing?: strin
   });
   const cluster = await readKept(place);
   const stopped: string[] = [];
-  for (const peer of cluster.peers) if ((await serversOf(peer)).length > 0) stopped.push(peer.name);
-  await Promise.all(cluster.peers.map(endServer));
+  const servers = listServers(cluster);
+  for (const server of servers) if ((await findProcesses(server)).length > 0) stopped.push(server.name);
+  await Promise.all(servers.map(endServer));
   for (const home of cluster.gnupgHomes) if (isMadeUpHome(home, place)) await removeHome(home, run);
   const own = ownFolders(cluster);
   for (const path of own) if (path.startsWith(`${place}/`)) await rm(path, { recursive: true, force: true });
@@ -123,38 +143,49 @@ async function readKept(folder: string): Promise<KeptCluster> {
   return parsed.output;
 }
 
-/**
- * The processes that are this peer's server, also one that somebody has restarted by hand since: their arguments name
- * the peer's configuration, and they work in its folder.
- */
-async function serversOf(peer: KeptPeer): Promise<readonly number[]> {
+function listServers({ peers, postgres }: KeptCluster): KeptServer[] {
+  // This also matches a peer that was restarted by hand.
+  const servers = peers.map(({ name, config }): KeptServer => ({
+    name,
+    stopSignal: 'SIGTERM',
+    matches: async (args, proc) =>
+      args.includes(`-config=${config}`) && (await readlink(`${proc}/cwd`)) === dirname(config),
+  }));
+  if (postgres === undefined) return servers;
+  // After SIGTERM, PostgreSQL would wait for its clients to disconnect.
+  return [
+    ...servers,
+    { name: 'PostgreSQL', stopSignal: 'SIGINT', matches: (args) => args.includes(markPostgres(postgres)) },
+  ];
+}
+
+async function findProcesses(server: KeptServer): Promise<readonly number[]> {
   const pids = (await readdir('/proc')).filter((name) => /^\d+$/.test(name)).map(Number);
-  const own = await Promise.all(pids.map((pid) => isServer(pid, peer)));
+  const own = await Promise.all(pids.map((pid) => isServer(pid, server)));
   return pids.filter((_, index) => own[index] === true);
 }
 
-async function isServer(pid: number, { config }: KeptPeer): Promise<boolean> {
+async function isServer(pid: number, { matches }: KeptServer): Promise<boolean> {
   const proc = `/proc/${pid}`;
   try {
-    const args = (await readFile(`${proc}/cmdline`, 'utf8')).split('\0');
-    return args.includes(`-config=${config}`) && (await readlink(`${proc}/cwd`)) === dirname(config);
+    return await matches((await readFile(`${proc}/cmdline`, 'utf8')).split('\0'), proc);
   } catch {
     return false;
   }
 }
 
-async function endServer(peer: KeptPeer): Promise<void> {
-  for (const signal of ['SIGTERM', 'SIGKILL'] as const) {
-    for (const pid of await serversOf(peer)) send(pid, signal);
+async function endServer(server: KeptServer): Promise<void> {
+  for (const signal of [server.stopSignal, 'SIGKILL'] as const) {
+    for (const pid of await findProcesses(server)) send(pid, signal);
     const limit = Date.now() + GRACE;
     while (Date.now() < limit) {
-      if ((await serversOf(peer)).length === 0) return;
+      if ((await findProcesses(server)).length === 0) return;
       await sleep(POLL);
     }
   }
   throw new QuorateError(
     'program-failed',
-    `${peer.name} (process ${(await serversOf(peer)).join(', ')}) does not exit`,
+    `${server.name} (process ${(await findProcesses(server)).join(', ')}) does not exit`,
   );
 }
 

@@ -10,7 +10,7 @@ import { PEER_FILES } from './layout.ts';
 
 // Waits for a line before it becomes the server: by then the watchdog knows the process id, which exec keeps.
 // Should this process die before that, `read` ends and the server never starts.
-const START = 'ulimit -c 0; read -r go && exec "$@" </dev/null';
+export const START_GATE = 'ulimit -c 0; read -r go && exec "$@" </dev/null';
 const POLL = 40;
 /** One that cannot start ends; a busy machine takes long. */
 const START_LIMIT = 120_000;
@@ -35,7 +35,7 @@ export class ServerProcess {
   }
 
   get running(): boolean {
-    return this.#child !== undefined && this.#child.exitCode === null && this.#child.signalCode === null;
+    return this.#child !== undefined && isRunning(this.#child);
   }
 
   get pid(): number | undefined {
@@ -53,7 +53,7 @@ export class ServerProcess {
     try {
       const child = spawn(
         '/bin/sh',
-        ['-c', START, 'quorate-server', binary, 'server', `-config=${join(folder, PEER_FILES.config)}`],
+        ['-c', START_GATE, 'quorate-server', binary, 'server', `-config=${join(folder, PEER_FILES.config)}`],
         {
           cwd: folder,
           // Nothing of ours is passed on: BAO_* and VAULT_* variables change what a server does.
@@ -62,15 +62,8 @@ export class ServerProcess {
           stdio: ['pipe', log.fd, log.fd],
         },
       );
-      await once(child, 'spawn').catch(() => {
-        throw new QuorateError('program-failed', `cannot start ${this.place.name}`);
-      });
       this.#child = child;
-      child.unref();
-      const input = child.stdin;
-      input?.on('error', () => undefined);
-      await guarded();
-      input?.end('go\n');
+      await openGate(child, this.place.name, guarded);
     } finally {
       await log.close();
     }
@@ -112,12 +105,38 @@ export class ServerProcess {
     clearTimeout(timer);
   }
 
-  async #failure(what: string): Promise<QuorateError> {
-    const lines = await lastLines(join(this.place.folder, PEER_FILES.log));
-    return new QuorateError('program-failed', `${this.place.name} ${what}`, {
-      hint: lines.length === 0 ? 'Its log is empty.' : `The end of its log:\n${lines.join('\n')}`,
-    });
+  #failure(what: string): Promise<QuorateError> {
+    return describeServerFailure(`${this.place.name} ${what}`, join(this.place.folder, PEER_FILES.log));
   }
+}
+
+export function isRunning(child: ChildProcess): boolean {
+  return child.exitCode === null && child.signalCode === null;
+}
+
+/**
+ * Lets a process that waits in `START_GATE` run its program, once `guard` has passed its id to a watchdog.
+ * @throws QuorateError `program-failed` if the process could not be created.
+ */
+export async function openGate(
+  child: ChildProcess,
+  name: string,
+  guard: (pid: number) => Promise<void>,
+): Promise<void> {
+  await once(child, 'spawn').catch(() => undefined);
+  if (child.pid === undefined) throw new QuorateError('program-failed', `cannot start ${name}`);
+  child.unref();
+  child.stdin?.on('error', () => undefined);
+  await guard(child.pid);
+  child.stdin?.end('go\n');
+}
+
+/** Builds an error whose hint quotes the end of a server's log. */
+export async function describeServerFailure(message: string, logFile: string): Promise<QuorateError> {
+  const lines = await lastLines(logFile);
+  return new QuorateError('program-failed', message, {
+    hint: lines.length === 0 ? 'Its log is empty.' : `The end of its log:\n${lines.join('\n')}`,
+  });
 }
 
 async function lastLines(file: string): Promise<readonly string[]> {

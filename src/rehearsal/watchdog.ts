@@ -9,6 +9,8 @@ import { QuorateError } from '../core/errors.ts';
  * What was announced last is then killed and removed. `quit` means that all is in order.
  */
 const SCRIPT = `
+signal=$1
+shift
 pids=
 while read -r word value; do
   case $word in
@@ -17,7 +19,7 @@ while read -r word value; do
     quit) exit 0 ;;
   esac
 done
-[ -z "$pids" ] || kill -KILL $pids 2>/dev/null
+[ -z "$pids" ] || kill "-$signal" $pids 2>/dev/null
 for home do
   gpgconf --homedir "$home" --kill all >/dev/null 2>&1
   rm -rf -- "$home"
@@ -38,9 +40,12 @@ export class Watchdog {
     this.#input = input;
   }
 
-  /** @throws QuorateError `program-failed` when `/bin/sh` cannot be run. */
-  static async start(): Promise<Watchdog> {
-    const child = spawn('/bin/sh', ['-c', SCRIPT, 'quorate-watchdog'], {
+  /**
+   * @param signal the signal for the guarded processes.
+   * @throws QuorateError `program-failed` when `/bin/sh` cannot be run.
+   */
+  static async start(signal: NodeJS.Signals = 'SIGKILL'): Promise<Watchdog> {
+    const child = spawn('/bin/sh', ['-c', SCRIPT, 'quorate-watchdog', signal.replace('SIG', '')], {
       cwd: '/',
       env: environment(),
       detached: true,

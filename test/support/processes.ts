@@ -1,4 +1,5 @@
-import { readdirSync, readFileSync } from 'node:fs';
+import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
+import { waitUntil } from './wait.ts';
 
 /** Whether a process runs; one that ended and was not yet reaped by its parent does not. */
 export function isRunning(pid: number): boolean {
@@ -17,6 +18,21 @@ export function processesNaming(text: string): readonly number[] {
     .filter((name) => /^\d+$/.test(name))
     .map(Number)
     .filter((pid) => pid !== process.pid && isRunning(pid) && argumentsOf(pid).includes(text));
+}
+
+/** Waits until no process names the folder or works in it: commands with relative paths do not name it. */
+export async function waitUntilNoProcessIn(directory: string): Promise<void> {
+  const worksThere = (pid: string): boolean => {
+    try {
+      return readlinkSync(`/proc/${pid}/cwd`).startsWith(directory);
+    } catch {
+      return false;
+    }
+  };
+  await waitUntil(
+    'no process is left',
+    () => processesNaming(directory).length === 0 && !readdirSync('/proc').some(worksThere),
+  );
 }
 
 function argumentsOf(pid: number): string {

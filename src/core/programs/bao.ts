@@ -52,7 +52,7 @@ export async function findServer(server: ServerProgram, env: Environment): Promi
   throw new QuorateError('program-missing', `there is no \`${name}\` program on PATH`, { hint });
 }
 
-async function isProgram(path: string): Promise<boolean> {
+export async function isProgram(path: string): Promise<boolean> {
   try {
     await access(path, constants.X_OK);
     return (await stat(path)).isFile();

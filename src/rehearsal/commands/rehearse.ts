@@ -7,11 +7,12 @@ import { readText } from '../../core/files/files.ts';
 import type { Context } from '../../cli/context.ts';
 import type { Flavour } from '../../vault/flavour.ts';
 import type { Rehearsal } from '../rehearse.ts';
+import type { ScenarioOptions, ScenarioResult } from '../scenario/scenario.ts';
 import type { MadeUpSeal } from '../seal.ts';
 import { ceremonyTools, quorateBuild } from '../../ceremony/commands/ceremony-setting.ts';
 import { defineCommand } from '../../cli/command.ts';
 
-/** `quorate rehearse`: a script, or the life of a wallet, on temporary clusters on this machine. */
+/** `quorate rehearse`: a script, a wallet or database credentials, on temporary servers on this machine. */
 export const command = defineCommand({
   arguments: [
     { name: 'SCRIPT', optional: true, description: 'a script of any kind (default: the init template of quorate)' },
@@ -19,8 +20,9 @@ export const command = defineCommand({
   options: {
     scenario: {
       value: 'SCENARIO',
-      choices: ['ceremony', 'wallet'],
-      description: 'what to rehearse: a ceremony (default), or an MPC wallet that loses a node and restores it',
+      choices: ['ceremony', 'wallet', 'database'],
+      description:
+        'what to rehearse: a ceremony (default), an MPC wallet that loses a node and restores it, or a job with a PostgreSQL credential',
     },
     keep: { description: 'keep the cluster running, to practise on it' },
     stop: { value: 'DIR', description: 'stop a cluster that was kept, and delete the files of its rehearsal' },
@@ -61,6 +63,10 @@ export const command = defineCommand({
       command: 'quorate rehearse --scenario wallet',
       text: 'generate a key on two nodes, sign, refresh, lose a node, restore it and sign again; shows every command',
     },
+    {
+      command: 'quorate rehearse --scenario database',
+      text: 'run a job with a PostgreSQL credential, and prove that its user is gone afterwards; shows every command',
+    },
     { command: 'quorate rehearse --stop /tmp/quorate-x1y2', text: 'stop a cluster that was kept' },
   ],
   async run(context, values, args) {
@@ -70,9 +76,13 @@ export const command = defineCommand({
       await stop(context, resolve(cwd, values.stop));
       return EXIT.done;
     }
-    if (values.scenario === 'wallet') {
-      assertNoCeremonyOptions({ 'SCRIPT': args[0], '--seal': values.seal, '--interactive': values.interactive });
-      return runWalletScenario(context, values);
+    if (values.scenario === 'wallet' || values.scenario === 'database') {
+      assertNoCeremonyOptions(values.scenario, {
+        'SCRIPT': args[0],
+        '--seal': values.seal,
+        '--interactive': values.interactive,
+      });
+      return values.scenario === 'wallet' ? runWalletScenario(context, values) : runDatabaseScenario(context, values);
     }
     if (values.interactive === true && !context.prompts.interactive) {
       throw new QuorateError('terminal-needed', '--interactive needs a terminal');
@@ -136,28 +146,49 @@ async function chooseDirectory(cwd: string, named: string | undefined): Promise<
   return named === undefined ? realpath(await mkdtemp(join(tmpdir(), 'quorate-rehearsal-'))) : resolve(cwd, named);
 }
 
-function assertNoCeremonyOptions(options: Readonly<Record<string, unknown>>): void {
+function assertNoCeremonyOptions(scenario: string, options: Readonly<Record<string, unknown>>): void {
   const name = Object.keys(options).find((key) => options[key] !== undefined);
   if (name === undefined) return;
-  throw new QuorateError('usage', `${name} cannot be used with --scenario wallet`, {
+  throw new QuorateError('usage', `${name} cannot be used with --scenario ${scenario}`, {
     hint: `Leave ${name} out, or leave --scenario out to rehearse a ceremony.`,
   });
 }
 
-async function runWalletScenario(
-  context: Context,
-  values: { readonly server?: string; readonly directory?: string; readonly keep?: boolean },
-): Promise<Exit> {
-  const { output, env, signal } = context;
-  const [{ rehearseWallet }, { renderSummary }, { chooseServer }, programs] = await Promise.all([
+interface ScenarioValues {
+  readonly server?: string;
+  readonly directory?: string;
+  readonly keep?: boolean;
+}
+
+async function runWalletScenario(context: Context, values: ScenarioValues): Promise<Exit> {
+  const [{ rehearseWallet }, { renderSummary }] = await Promise.all([
     import('../wallet/rehearse.ts'),
     import('../wallet/summary.ts'),
-    import('../server-choice.ts'),
-    context.programs(),
   ]);
+  return runAndReport(context, values, rehearseWallet, renderSummary);
+}
+
+async function runDatabaseScenario(context: Context, values: ScenarioValues): Promise<Exit> {
+  const [{ rehearseDatabase }, { renderSummary }, { findPostgres }] = await Promise.all([
+    import('../database/rehearse.ts'),
+    import('../database/summary.ts'),
+    import('../database/find-postgres.ts'),
+  ]);
+  const binaries = await findPostgres(context.env);
+  return runAndReport(context, values, (options) => rehearseDatabase({ ...options, binaries }), renderSummary);
+}
+
+async function runAndReport<Result extends ScenarioResult>(
+  context: Context,
+  values: ScenarioValues,
+  rehearse: (options: ScenarioOptions) => Promise<Result>,
+  renderSummary: (result: Result, elapsedMs: number) => string[],
+): Promise<Exit> {
+  const { output, env, signal } = context;
+  const [{ chooseServer }, programs] = await Promise.all([import('../server-choice.ts'), context.programs()]);
   const server = await chooseServer(programs, env, values.server as Flavour | undefined);
   const started = Date.now();
-  const rehearsal = await rehearseWallet({
+  const rehearsal = await rehearse({
     directory: await chooseDirectory(context.cwd, values.directory),
     server,
     run: programs.run,

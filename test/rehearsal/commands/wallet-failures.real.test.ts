@@ -1,30 +1,13 @@
 // Servers: openbao (tests how the rehearsal fails and cleans up, which is the same for both)
 import { execFile } from 'node:child_process';
-import { readdirSync, readlinkSync } from 'node:fs';
 import { cp, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { PACKAGE_FOLDER } from '../../../src/core/build.ts';
 import { temporaryFolder } from '../../support/cluster.ts';
 import { markedServer } from '../../support/marked-server.ts';
-import { processesNaming } from '../../support/processes.ts';
+import { waitUntilNoProcessIn } from '../../support/processes.ts';
 import { type Ended, errorCode, startQuorate, untilSaid } from '../../support/quorate.ts';
-import { waitUntil } from '../../support/wait.ts';
-
-/** Commands are found by their working directory, because their arguments are relative paths. */
-async function expectNoProcess(directory: string): Promise<void> {
-  const worksThere = (pid: string): boolean => {
-    try {
-      return readlinkSync(`/proc/${pid}/cwd`).startsWith(directory);
-    } catch {
-      return false;
-    }
-  };
-  await waitUntil(
-    'no process is left',
-    () => processesNaming(directory).length === 0 && !readdirSync('/proc').some(worksThere),
-  );
-}
 
 /** Rehearses with a copy of the package, whose example node runs `prelude` first. */
 async function rehearseWithFaultyNode(prelude: string): Promise<Ended & { readonly directory: string }> {
@@ -51,7 +34,7 @@ it('exits with status 5 when a signature does not verify', async () => {
   expect(ended.status, ended.stderr).toBe(5);
   expect(ended.stderr).toContain('The signature DOES NOT VERIFY');
   expect(ended.stdout).toMatch(/VERIFICATION FAILED[^]*1 of 2 verified/);
-  await expectNoProcess(ended.directory);
+  await waitUntilNoProcessIn(ended.directory);
 });
 
 it('reports a failed command, and stops the commands that wait for it', async () => {
@@ -60,7 +43,7 @@ it('reports a failed command, and stops the commands that wait for it', async ()
   );
   expect([ended.status, errorCode(ended)], ended.stderr).toEqual([2, 'program-failed']);
   expect(ended.stderr).toMatch(/step 2 of the rehearsal[^]*south is broken/);
-  await expectNoProcess(ended.directory);
+  await waitUntilNoProcessIn(ended.directory);
 });
 
 it.each([
@@ -75,5 +58,5 @@ it.each([
   await untilSaid(running, text);
   running.child.kill(signal);
   expect((await running.ended).status).toBe(status);
-  await expectNoProcess(directory);
+  await waitUntilNoProcessIn(directory);
 });

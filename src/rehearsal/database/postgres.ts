@@ -1,0 +1,190 @@
+import { type ChildProcess, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { chown, mkdir, open, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { QuorateError } from '../../core/errors.ts';
+import { readText, writeExclusive } from '../../core/files/files.ts';
+import type { RunProgram } from '../../core/programs/run.ts';
+import { markPostgres } from '../kept.ts';
+import { freePorts } from '../ports.ts';
+import { createCancelledError } from '../scenario/shell.ts';
+import { describeServerFailure, isRunning, openGate, START_GATE } from '../server-process.ts';
+import { Watchdog } from '../watchdog.ts';
+
+const DATA_FOLDER = 'data';
+const LOG_FILE = 'server.log';
+const PASSWORD_FILE = 'initial.password';
+const POLL_INTERVAL_MS = 40;
+const START_TIMEOUT_MS = 120_000;
+const STOP_TIMEOUT_MS = 15_000;
+/** PostgreSQL's immediate shutdown. Unlike SIGKILL, it waits for the child processes and frees the shared memory. */
+const STOP_SIGNAL = 'SIGQUIT';
+/**
+ * The folder as an inherited descriptor. PostgreSQL opens its files by absolute paths, and the account that it runs as
+ * under root may not enter the private folders above its own.
+ */
+const INHERITED_FOLDER = '/proc/self/fd/3';
+
+interface PostgresOptions {
+  /** The folder of its programs. */
+  readonly binaries: string;
+  /** A new folder for its data and its log. */
+  readonly folder: string;
+  readonly superuser: { readonly name: string; readonly password: string };
+  readonly run: RunProgram;
+  readonly signal: AbortSignal;
+}
+
+interface Account {
+  readonly uid: number;
+  readonly gid: number;
+}
+
+/** A PostgreSQL server on 127.0.0.1 that requires passwords. It stops when this process exits, unless it is kept. */
+export class TemporaryPostgres {
+  readonly port: number;
+  readonly #options: PostgresOptions;
+  readonly #account: Account | undefined;
+  readonly #watchdog: Watchdog;
+  #child: ChildProcess | undefined;
+
+  /** @throws QuorateError `program-failed` with the end of the log; `cancelled`. Then no process is left. */
+  static async start(options: PostgresOptions): Promise<TemporaryPostgres> {
+    const account = process.geteuid?.() === 0 ? await findUnprivilegedAccount(options.run) : undefined;
+    const [port = 0] = await freePorts(1);
+    const postgres = new TemporaryPostgres(options, port, account, await Watchdog.start(STOP_SIGNAL));
+    try {
+      await postgres.#initialise();
+      await postgres.#serve();
+      return postgres;
+    } catch (error) {
+      await postgres.discard();
+      throw error;
+    }
+  }
+
+  private constructor(options: PostgresOptions, port: number, account: Account | undefined, watchdog: Watchdog) {
+    this.port = port;
+    this.#options = options;
+    this.#account = account;
+    this.#watchdog = watchdog;
+  }
+
+  /** Stops the server and deletes its data. The log stays. */
+  async discard(): Promise<void> {
+    const child = this.#child;
+    if (child?.pid !== undefined && isRunning(child)) {
+      const group = -child.pid;
+      const exited = once(child, 'exit');
+      const timer = setTimeout(() => process.kill(group, 'SIGKILL'), STOP_TIMEOUT_MS);
+      process.kill(group, STOP_SIGNAL);
+      await exited;
+      clearTimeout(timer);
+    }
+    await this.#watchdog.release();
+    await rm(join(this.#options.folder, DATA_FOLDER), { recursive: true, force: true });
+  }
+
+  /** Lets the server outlive this process. Call `writeKept` first, or nothing can stop it. */
+  releaseWatchdog(): Promise<void> {
+    return this.#watchdog.release();
+  }
+
+  async #initialise(): Promise<void> {
+    const { folder, superuser } = this.#options;
+    const passwordFile = join(folder, PASSWORD_FILE);
+    await mkdir(folder, { mode: 0o700 });
+    await writeExclusive(join(folder, LOG_FILE), '');
+    await writeExclusive(passwordFile, superuser.password);
+    try {
+      if (this.#account !== undefined) {
+        for (const path of [passwordFile, folder]) await chown(path, this.#account.uid, this.#account.gid);
+      }
+      const initdb = await this.#spawn('initdb', [
+        `--username=${superuser.name}`,
+        `--pwfile=${this.#locate(PASSWORD_FILE)}`,
+        ...['--auth=scram-sha-256', '--encoding=UTF8', '--no-locale', '--no-sync'],
+      ]);
+      await this.#waitUntil(() => !isRunning(initdb));
+      if (initdb.exitCode !== 0) throw await this.#describeFailure('could not be initialised');
+    } finally {
+      await rm(passwordFile, { force: true });
+    }
+  }
+
+  async #serve(): Promise<void> {
+    const { folder } = this.#options;
+    const server = await this.#spawn('postgres', [
+      `--port=${this.port}`,
+      '--listen_addresses=127.0.0.1',
+      // The default socket folder belongs to the machine's own PostgreSQL.
+      '--unix_socket_directories=',
+      '--fsync=off',
+      markPostgres(folder),
+    ]);
+    await this.#waitUntil(async () => {
+      if (!isRunning(server)) throw await this.#describeFailure('exited while starting');
+      // Unlike an open port, the log cannot belong to another server.
+      return (await readText(join(folder, LOG_FILE))).includes('ready to accept connections');
+    });
+  }
+
+  async #spawn(program: string, args: readonly string[]): Promise<ChildProcess> {
+    const { binaries, folder } = this.#options;
+    const log = await open(join(folder, LOG_FILE), 'a');
+    const inherited = await open(folder, 'r');
+    const command = [join(binaries, program), '-D', this.#locate(DATA_FOLDER), ...args];
+    try {
+      const child = spawn('/bin/sh', ['-c', START_GATE, 'quorate-postgres', ...command], {
+        ...this.#account,
+        cwd: '/',
+        // The user's PG* variables would change the server, and a locale would translate the log.
+        env: { PATH: '/usr/bin:/bin', LC_ALL: 'C' },
+        detached: true,
+        stdio: ['pipe', log.fd, log.fd, inherited.fd],
+      });
+      this.#child = child;
+      // The whole group, because initdb has child processes.
+      await openGate(child, `PostgreSQL's ${program}`, (pid) => this.#watchdog.guard([-pid]));
+      return child;
+    } finally {
+      await Promise.all([log.close(), inherited.close()]);
+    }
+  }
+
+  /** Returns the path under which PostgreSQL reaches a file of its folder. */
+  #locate(name: string): string {
+    return join(this.#account === undefined ? this.#options.folder : INHERITED_FOLDER, name);
+  }
+
+  async #waitUntil(isDone: () => boolean | Promise<boolean>): Promise<void> {
+    const deadline = Date.now() + START_TIMEOUT_MS;
+    while (!(await isDone())) {
+      if (this.#options.signal.aborted) throw createCancelledError();
+      if (Date.now() > deadline) throw await this.#describeFailure('is not ready after 2 minutes');
+      await sleep(POLL_INTERVAL_MS);
+    }
+  }
+
+  #describeFailure(problem: string): Promise<QuorateError> {
+    const user = this.#account === undefined ? '' : ` as user ${this.#account.uid} (it refuses to run as root)`;
+    return describeServerFailure(`PostgreSQL ${problem}${user}`, join(this.#options.folder, LOG_FILE));
+  }
+}
+
+/** Prefers `nobody`, because `postgres` can read the data of the machine's real databases. */
+async function findUnprivilegedAccount(run: RunProgram): Promise<Account> {
+  for (const name of ['nobody', 'postgres']) {
+    const [uid, gid] = await Promise.all(
+      ['-u', '-g'].map(async (option) => {
+        const { status, stdout } = await run({ program: 'id', args: [option, name], statuses: 'any' });
+        return status === 0 ? Number(new TextDecoder().decode(stdout)) : undefined;
+      }),
+    );
+    if (uid !== undefined && gid !== undefined) return { uid, gid };
+  }
+  throw new QuorateError('program-failed', 'PostgreSQL refuses to run as root, and there is no user "nobody"', {
+    hint: 'Run the rehearsal as an ordinary user.',
+  });
+}

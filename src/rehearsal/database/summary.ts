@@ -1,0 +1,17 @@
+import { renderScenarioSummary } from '../scenario/summary.ts';
+import type { DatabaseRehearsal } from './rehearse.ts';
+
+/** Renders the result of a database rehearsal for people. */
+export function renderSummary(rehearsal: DatabaseRehearsal, elapsedMs: number): string[] {
+  const { username, proved, userDropped, loginRefused } = rehearsal;
+  return renderScenarioSummary(rehearsal, elapsedMs, {
+    success: 'the job queried PostgreSQL, and its user is gone',
+    servers: 'servers',
+    rows: {
+      user: username,
+      revocation: `${proved ? 'proved' : 'NOT proved'} by quorate db exec --prove`,
+      pg_roles: userDropped ? 'the user is gone' : 'the user STILL EXISTS',
+      login: `${loginRefused ? 'refused' : 'ACCEPTED'} by PostgreSQL`,
+    },
+  });
+}
