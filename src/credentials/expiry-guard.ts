@@ -25,14 +25,14 @@ export class ExpiryGuard {
       this.#announced.delete(credential);
       return undefined;
     }
-    if (replacement !== undefined && slot.failures === 0) return undefined;
+    if (replacement !== undefined && !slot.isReplacementFailing) return undefined;
     const stage = now < expiresAt ? 'ending' : 'ended';
     const state = `${slot.describe()}${stage === 'ending' ? ' and cannot be renewed' : ''}`;
     if (replacement === undefined ? this.#onExpiry !== 'ignore' : this.#onExpiry === 'term') {
       this.#warn(`${state}: asking the program to terminate`);
       return stage === 'ending' ? Math.max(expiresAt, now + MIN_STOP_MS) : now + REVOKED_GRACE_MS;
     }
-    // A failed replacement has been reported with its cause.
+    // Until the expiry, a failed replacement's own warning is enough.
     if (this.#announced.get(credential) === stage || (replacement !== undefined && stage === 'ending'))
       return undefined;
     this.#announced.set(credential, stage);

@@ -2,7 +2,7 @@ import { setMaxListeners } from 'node:events';
 import { isQuorateError, QuorateError, rethrowBug } from '../core/errors.ts';
 import type { Job, JobEnd } from '../core/programs/job.ts';
 import { type OrphanGuard, startOrphanGuard } from '../core/programs/orphan-guard.ts';
-import { type Clock, systemClock } from '../core/retry.ts';
+import { systemClock } from '../core/retry.ts';
 import type { JobCredential, Provider } from './credential.ts';
 import { ExpiryGuard, MIN_STOP_MS } from './expiry-guard.ts';
 import { Program, STOP_GRACE_MS, STOP_SIGNALS } from './program.ts';
@@ -26,7 +26,6 @@ export interface RunRequest {
   readonly killAfterMs?: number | undefined;
   readonly warn: (text: string) => void;
   readonly say: (text: string) => void;
-  readonly clock?: Clock;
 }
 
 export interface RunResult {
@@ -56,7 +55,6 @@ interface Replacement {
 
 class Runner {
   readonly #request: RunRequest;
-  readonly #clock: Clock;
   readonly #slots: Slot[] = [];
   /** Aborted when the program has exited for good, or is being terminated. */
   readonly #ending = new AbortController();
@@ -69,7 +67,6 @@ class Runner {
 
   constructor(request: RunRequest) {
     this.#request = request;
-    this.#clock = request.clock ?? systemClock;
     setMaxListeners(0, request.cancelling.signal, this.#ending.signal);
   }
 
@@ -135,7 +132,7 @@ class Runner {
     for (const [index, provider] of providers.entries()) {
       const credential = credentials[index];
       if (credential !== undefined)
-        this.#slots.push(new Slot(provider, credential, { policy, clock: this.#clock, warn, wake }));
+        this.#slots.push(new Slot(provider, credential, { policy, clock: systemClock, warn, wake }));
     }
     if (errors.length > 0) throw errors[0];
   }
@@ -195,14 +192,14 @@ class Runner {
     const guarding = this.#guardExpiries();
     try {
       while (!this.#ending.signal.aborted) {
-        const now = this.#clock.now();
+        const now = Date.now();
         const due = this.#slots.filter(({ dueAt }) => dueAt <= now);
         if (due.length > 0) {
           program = await this.#replace(program, due);
           continue;
         }
         this.#waking = new AbortController();
-        await this.#clock.sleep(Math.min(TICK_MS, ...this.#slots.map(({ dueAt }) => dueAt - now)), this.#waking.signal);
+        await systemClock.sleep(Math.min(TICK_MS, ...this.#slots.map(({ dueAt }) => dueAt - now)), this.#waking.signal);
       }
     } finally {
       this.#ending.abort();
@@ -226,34 +223,35 @@ class Runner {
     return hasNewVariables || onExpiry !== 'replace';
   }
 
+  /** @returns the program's latest start. */
   async #replace(program: Program, due: readonly Slot[]): Promise<Program> {
-    const replacements = [...(await this.#issueNext(due))];
-    const restarts = replacements.some((one) => this.#needsRestart(one));
-    if (restarts) {
-      replacements.push(...(await this.#issueNext(this.#slots.filter((one) => !due.includes(one) && one.isNearlyDue))));
-    }
-    const reject = (cause?: string): Program => {
-      for (const { slot, next } of replacements) slot.reject(next, cause);
-      return program;
-    };
-    if (replacements.length === 0 || this.#ending.signal.aborted) return reject();
-    const fresh = replacements.map(({ next }) => next);
-    let startJob: StartJob | undefined;
-    try {
-      // A value that cannot be passed on must not stop a working service.
-      if (restarts) startJob = await this.#prepare(replacements);
-      else await this.#install(fresh);
-    } catch (error) {
-      reject(isQuorateError(error) ? error.message : undefined);
-      rethrowBug(error);
+    const issued = await this.#issueNext(due);
+    if (!issued.some((one) => this.#needsRestart(one))) {
+      await this.#reload(program, issued);
       return program;
     }
-    if (this.#isEnding()) return reject();
-    if (startJob === undefined) {
-      this.#reload(program, replacements);
-      return program;
-    }
+    const joining = await this.#issueNext(this.#slots.filter((slot) => !due.includes(slot) && slot.isNearlyDue));
+    const replacements = [...issued, ...joining];
+    // A value that cannot be passed on must not stop a working service.
+    const startJob = await this.#attempt(replacements, () => this.#prepare(replacements));
+    return startJob === undefined ? program : this.#restart(program, replacements, startJob);
+  }
 
+  /** Runs a step of a replacement. If it fails, or the run ends meanwhile, revokes the new credentials. */
+  async #attempt<T>(replacements: readonly Replacement[], step: () => Promise<T>): Promise<T | undefined> {
+    let cause: string | undefined;
+    try {
+      const result = this.#isEnding() ? undefined : await step();
+      if (!this.#isEnding()) return result;
+    } catch (error) {
+      rethrowBug(error);
+      cause = error.message;
+    }
+    for (const { slot, next } of replacements) slot.reject(next, cause);
+    return undefined;
+  }
+
+  async #restart(program: Program, replacements: readonly Replacement[], startJob: StartJob): Promise<Program> {
     this.#isRestarting = true;
     const expiresAt = Math.min(...replacements.map(({ slot }) => slot.expiresAt));
     // A credential that has already ended is no reason to cut a graceful shutdown short.
@@ -266,6 +264,7 @@ class Runner {
       this.#end();
       return program;
     }
+    const fresh = replacements.map(({ next }) => next);
     const restarted = await this.#start(startJob, fresh);
     this.#request.say(`the program was restarted with a new credential of ${listNames(fresh)}`);
     return restarted;
@@ -275,8 +274,15 @@ class Runner {
     return this.#ending.signal.aborted;
   }
 
-  #reload(program: Program, replacements: readonly Replacement[]): void {
+  async #reload(program: Program, issued: readonly Replacement[]): Promise<void> {
     const { policy, warn, say } = this.#request;
+    const replacements: Replacement[] = [];
+    // One at a time: a failure must not revoke a credential whose files the program already has.
+    for (const one of issued) {
+      const installed = await this.#attempt([one], () => this.#install([one.next]).then(() => one));
+      if (installed !== undefined) replacements.push(installed);
+    }
+    if (replacements.length === 0) return;
     const stale = replacements.flatMap(({ slot, next }) => changedVariables(slot.credential, next));
     for (const { slot, next } of replacements) slot.replace(next, true);
     if (policy.reloadSignal !== undefined) program.job.kill(policy.reloadSignal);
@@ -289,7 +295,7 @@ class Runner {
     const guard = new ExpiryGuard(this.#request.policy, this.#request.warn);
     const { signal } = this.#ending;
     while (!signal.aborted) {
-      const now = this.#clock.now();
+      const now = Date.now();
       for (const slot of this.#isRestarting ? [] : this.#slots) {
         const killAt = guard.check(slot, now);
         if (killAt === undefined) continue;
@@ -298,7 +304,7 @@ class Runner {
         return;
       }
       const upcoming = this.#slots.flatMap(({ drainsAt, expiresAt }) => [drainsAt - now, expiresAt - now]);
-      await this.#clock.sleep(Math.min(TICK_MS, ...upcoming.filter((ms) => ms > 0)), signal);
+      await systemClock.sleep(Math.min(TICK_MS, ...upcoming.filter((ms) => ms > 0)), signal);
     }
   }
 

@@ -35,6 +35,7 @@ const MAX_REPORTED_REVOCATIONS = 100;
 const BACKOFF = { firstDelayMs: 1_000, maxDelayMs: 30_000 };
 /** Limits the rate of issuance, whatever lifetimes a server hands out. */
 const MIN_REPLACEMENT_INTERVAL_MS = 1_000;
+const SLOW_ATTEMPT_MS = 5_000;
 /** Leaves time to revoke a lease before the server does. */
 const EXPIRY_MARGIN_MS = 1_000;
 
@@ -42,8 +43,6 @@ const EXPIRY_MARGIN_MS = 1_000;
 export class Slot {
   credential: JobCredential;
   state: CredentialState = 'current';
-  /** Consecutive attempts that did not produce a replacement. */
-  failures = 0;
 
   readonly #provider: Provider;
   readonly #options: SlotOptions;
@@ -51,6 +50,9 @@ export class Slot {
   readonly #retiring = new Set<Promise<void>>();
   readonly #revocations: Revocation[] = [];
   #checking = new AbortController();
+  /** Consecutive attempts that did not produce a replacement. */
+  #failures = 0;
+  #attemptStartedAt = Infinity;
   #notBefore = 0;
   #reported = '';
   #replaced = 0;
@@ -96,6 +98,11 @@ export class Slot {
     return this.replacement === 'restart' && this.#options.clock.now() >= this.#before(nearMs);
   }
 
+  /** Whether the last attempt to replace the credential has failed, or the current one hangs. */
+  get isReplacementFailing(): boolean {
+    return this.#failures > 0 || this.#options.clock.now() - this.#attemptStartedAt > SLOW_ATTEMPT_MS;
+  }
+
   get #leadMs(): number {
     const { delivery, lifetime } = this.credential;
     if (delivery === 'refreshed') return lifetime.ttlMs / 3;
@@ -118,12 +125,21 @@ export class Slot {
 
   /** Issues the replacement. @returns undefined if none is needed or available. Throws only bugs. */
   async issueNext(signal: AbortSignal): Promise<JobCredential | undefined> {
+    this.#attemptStartedAt = this.#options.clock.now();
+    try {
+      return await this.#renewOrIssue(signal);
+    } finally {
+      this.#attemptStartedAt = Infinity;
+    }
+  }
+
+  async #renewOrIssue(signal: AbortSignal): Promise<JobCredential | undefined> {
     const { clock } = this.#options;
     if (this.state === 'current') {
       // After an outage a renewal may succeed, and make the replacement needless.
       await this.credential.lifetime.renew?.();
       if (clock.now() < this.#before(this.#leadMs) && !this.isNearlyDue) {
-        this.failures = 0;
+        this.#failures = 0;
         return undefined;
       }
     }
@@ -152,10 +168,10 @@ export class Slot {
     const { clock, warn } = this.#options;
     if (cause !== this.#reported) warn(`${this.describe()}, and there is no new one yet: ${cause}`);
     this.#reported = cause;
-    this.failures += 1;
+    this.#failures += 1;
     const remainingMs = this.expiresAt - clock.now();
     const limitMs = remainingMs > 0 ? Math.max(MIN_REPLACEMENT_INTERVAL_MS / 2, remainingMs / 4) : Infinity;
-    this.#notBefore = clock.now() + Math.min(limitMs, backoffDelay(BACKOFF, this.failures));
+    this.#notBefore = clock.now() + Math.min(limitMs, backoffDelay(BACKOFF, this.#failures));
   }
 
   /** Makes `next` the current credential. @param overlaps whether the running program may still use the old one. */
@@ -170,7 +186,7 @@ export class Slot {
   }
 
   #begin(): void {
-    [this.state, this.failures, this.#reported] = ['current', 0, ''];
+    [this.state, this.#failures, this.#reported] = ['current', 0, ''];
     this.#notBefore = this.#options.clock.now() + MIN_REPLACEMENT_INTERVAL_MS;
     this.#checking.abort();
     this.#checking = new AbortController();

@@ -1,6 +1,6 @@
-import { setTimeout as pause } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { type ErrorCode, isQuorateError, QuorateError } from '../core/errors.ts';
+import { retry } from '../core/retry.ts';
 import { isRecord } from '../vault/fields.ts';
 import { amendVersioned, type Asker, type VersionedEntry, type VersionedPlace } from '../vault/versioned.ts';
 
@@ -95,18 +95,17 @@ export async function storeFields(
     // A write of ours that is still on its way comes too late now.
     throw new QuorateError('secret-conflict', `somebody else has written ${place.mount}/${place.path} in the meantime`);
   };
-  for (const until = Date.now() + patience; ;) {
-    try {
-      await amendVersioned(watched, place, change);
-      return stored;
-    } catch (error) {
-      if (!isQuorateError(error) || error.code === 'secret-conflict') throw error;
-      if (PASSING.has(error.code) && !writes.isRefused && Date.now() < until) {
-        await pause(Math.min(1000, patience));
-        continue;
-      }
-      if (!writes.isOpen && error.code !== 'outcome-unknown') throw error;
-      throw new QuorateError('outcome-unknown', `it is not known whether the new value is stored: ${error.message}`);
-    }
+  try {
+    await retry(() => amendVersioned(watched, place, change), {
+      timeoutMs: patience,
+      firstDelayMs: 1_000,
+      maxDelayMs: 2_000,
+      retryError: ({ code }) => PASSING.has(code) && !writes.isRefused,
+    });
+    return stored;
+  } catch (error) {
+    if (!isQuorateError(error) || error.code === 'secret-conflict') throw error;
+    if (!writes.isOpen && error.code !== 'outcome-unknown') throw error;
+    throw new QuorateError('outcome-unknown', `it is not known whether the new value is stored: ${error.message}`);
   }
 }
