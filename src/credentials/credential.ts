@@ -72,8 +72,8 @@ export interface IssueOptions {
   readonly signal: AbortSignal;
   /** The limit for each request. */
   readonly timeout?: number;
-  /** The credential to be replaced, which stays in use until then. */
-  readonly previous?: JobCredential;
+  /** The credential to be replaced, which stays in use until then. A revoked one has expired. */
+  readonly previous?: Pick<Lifetime, 'expiresAt'>;
 }
 
 /** Issues one credential. @throws QuorateError, after revoking anything that it created. */

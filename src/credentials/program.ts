@@ -1,4 +1,6 @@
+import { setImmediate } from 'node:timers/promises';
 import type { Job, JobEnd } from '../core/programs/job.ts';
+import type { OrphanGuard } from '../core/programs/orphan-guard.ts';
 import { isForeground } from '../core/programs/process-group.ts';
 import { systemClock } from '../core/retry.ts';
 
@@ -15,7 +17,7 @@ export const STOP_SIGNALS: ReadonlySet<NodeJS.Signals> = new Set([...TERMINAL_SI
 /** One start of the user's program, with the processes that it creates. */
 export class Program {
   readonly job: Job;
-  /** Resolves when the program has exited, and after a request to stop, when its other processes have too. */
+  /** Resolves when the program has exited, and after a stop request or a fatal signal, when its other processes have too. */
   readonly ended: Promise<JobEnd>;
   readonly #warn: (text: string) => void;
   readonly #gone = new AbortController();
@@ -23,13 +25,14 @@ export class Program {
   #isTerminated = false;
   #killedAt = Infinity;
 
-  constructor(job: Job, warn: (text: string) => void) {
+  constructor(job: Job, guard: OrphanGuard, warn: (text: string) => void) {
     this.job = job;
     this.#warn = warn;
-    const dismissGuard = job.group.guard();
     this.ended = job.ended.then(async (end) => {
-      if (this.#isStopping) await this.#awaitOthers();
-      dismissGuard();
+      // After Ctrl-C, the program's exit may be seen before quorate's own SIGINT.
+      await setImmediate();
+      if (this.#isStopping || end.signal !== null) await this.#awaitOthers();
+      guard.dismiss();
       this.#gone.abort();
       return end;
     });

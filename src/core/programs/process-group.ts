@@ -1,4 +1,3 @@
-import { spawn } from 'node:child_process';
 import { closeSync, openSync, readdirSync, readFileSync } from 'node:fs';
 
 /** The fields of `/proc/PID/stat` that identify a process and its relatives. */
@@ -9,8 +8,8 @@ interface ProcessEntry {
   readonly session: number;
   /** The foreground process group of its terminal. */
   readonly foreground: number;
-  /** With the PID, unique since boot. */
-  readonly startTime: string;
+  /** Clock ticks since boot. It distinguishes processes that had the same PID. */
+  readonly startTime: number;
 }
 
 /** Returns undefined for a process that has exited, even if its parent has not collected it. */
@@ -21,7 +20,7 @@ function readProcess(pid: number | 'self'): ProcessEntry | undefined {
     const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
     const [parent = 0, group = 0, session = 0, , foreground = 0] = fields.slice(1, 6).map(Number);
     if (fields[0] === 'Z') return undefined;
-    return { pid: Number.parseInt(stat, 10), parent, group, session, foreground, startTime: fields[19] ?? '' };
+    return { pid: Number.parseInt(stat, 10), parent, group, session, foreground, startTime: Number(fields[19]) };
   } catch {
     return undefined;
   }
@@ -68,13 +67,15 @@ export class ProcessGroup {
   readonly #leader: number;
   readonly #isSession: boolean;
   readonly #isLeaderRunning: () => boolean;
+  readonly #startTime: number;
   /** Start times by PID. A process stays a member after its parent has exited. */
-  #known = new Map<number, string>();
+  #known = new Map<number, number>();
 
   constructor(leader: number, isSession: boolean, isLeaderRunning: () => boolean) {
     this.#leader = leader;
     this.#isSession = isSession;
     this.#isLeaderRunning = isLeaderRunning;
+    this.#startTime = isSession ? 0 : (readProcess(leader)?.startTime ?? Infinity);
   }
 
   /** Sends the signal to each member once. */
@@ -100,14 +101,15 @@ export class ProcessGroup {
     if (this.#isSession) return all.filter(({ session }) => session === this.#leader);
     const self = readProcess('self');
     const inSession = all.filter(({ session }) => session === self?.session);
-    const pids = new Set(inSession.map(({ pid }) => pid));
+    // As PID 1 of a container, quorate adopts orphans itself.
+    const parents = new Set(inSession.map(({ pid }) => pid).filter((pid) => pid !== 1));
     const members = new Set(
       inSession.filter(
         ({ pid, parent, group, startTime }) =>
           this.#known.get(pid) === startTime ||
           (pid === this.#leader && this.#isLeaderRunning()) ||
-          // An orphan in a group that the shell created for quorate. The rest of a pipeline has the shell as its parent.
-          (group === process.pid && pid !== process.pid && !pids.has(parent)),
+          // An orphan in a group that the shell created for quorate. The rest of a pipeline has started earlier.
+          (group === process.pid && pid !== process.pid && startTime >= this.#startTime && !parents.has(parent)),
       ),
     );
     const children = Map.groupBy(inSession, ({ parent }) => parent);
@@ -115,29 +117,4 @@ export class ProcessGroup {
     this.#known = new Map([...members].map(({ pid, startTime }) => [pid, startTime]));
     return [...members];
   }
-
-  /**
-   * Starts a process that terminates the program if quorate is killed, because its credentials are then no longer renewed.
-   * @returns a function that dismisses it.
-   */
-  guard(): () => void {
-    const target = this.#isSession ? -this.#leader : this.#leader;
-    const guard = spawn('/bin/sh', ['-c', GUARD, String(target)], {
-      stdio: ['pipe', 'ignore', 'inherit'],
-      detached: true,
-      env: {},
-    });
-    guard.on('error', () => undefined);
-    guard.stdin.on('error', () => undefined);
-    guard.unref();
-    return () => {
-      guard.kill('SIGKILL');
-      guard.stdin.destroy();
-    };
-  }
 }
-
-/** Standard input closes when quorate dies. */
-const GUARD = `trap '' PIPE; read -r _; kill -s TERM -- "$0" 2>/dev/null || exit
-echo 'warning  quorate was killed: terminating its program' >&2; exec 2>&-
-for _ in 1 2 3 4 5 6 7 8 9 10; do sleep 1; kill -s 0 -- "$0" || exit; done; kill -s KILL -- "$0"`;
