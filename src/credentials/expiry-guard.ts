@@ -10,7 +10,7 @@ const REVOKED_GRACE_MS = 5_000;
 export class ExpiryGuard {
   readonly #onExpiry: ReplacementPolicy['onExpiry'];
   readonly #warn: (text: string) => void;
-  readonly #announced = new WeakMap<JobCredential, 'ending' | 'ended'>();
+  readonly #announced = new WeakMap<JobCredential, 'ending' | 'overdue' | 'ended'>();
 
   constructor({ onExpiry }: ReplacementPolicy, warn: (text: string) => void) {
     this.#onExpiry = onExpiry;
@@ -25,7 +25,13 @@ export class ExpiryGuard {
       this.#announced.delete(credential);
       return undefined;
     }
-    if (replacement !== undefined && !slot.isReplacementFailing) return undefined;
+    if (replacement !== undefined && !slot.isReplacementFailing) {
+      // The attempt has just begun, or waits behind another one. It may succeed, so the program is not terminated yet.
+      if (now < expiresAt || this.#announced.get(credential) === 'overdue') return undefined;
+      this.#announced.set(credential, 'overdue');
+      this.#warn(`${slot.describe()}, and its replacement is not ready yet`);
+      return undefined;
+    }
     const stage = now < expiresAt ? 'ending' : 'ended';
     const state = `${slot.describe()}${stage === 'ending' ? ' and cannot be renewed' : ''}`;
     if (replacement === undefined ? this.#onExpiry !== 'ignore' : this.#onExpiry === 'term') {
