@@ -170,12 +170,16 @@ export function checkWarnings({ messages }: ServiceRun, { startedAt, lifetimeMs,
   };
 }
 
-/** Compares the minima of the run's second and last quarters: the first is the warm-up, and peaks are work in progress. */
+/**
+ * Compares the lower quartiles of the run's second and last quarters: peaks are work in progress, and dips are restarts.
+ * The first quarter has to cover the warm-up, which takes about two minutes.
+ */
 export function checkUsage({ usage }: ServiceRun): Verdict {
   const quarter = Math.ceil(usage.length / 4);
   const compared = (Object.keys(MAX_GROWTH) as readonly (keyof Usage)[]).map((quantity) => {
-    const findMinimum = (samples: readonly Usage[]): number => Math.min(...samples.map((one) => one[quantity]));
-    const [early, late] = [findMinimum(usage.slice(quarter, 2 * quarter)), findMinimum(usage.slice(-quarter))];
+    const findLevel = (samples: readonly Usage[]): number =>
+      samples.map((one) => one[quantity]).toSorted((a, b) => a - b)[Math.floor(samples.length / 4)] ?? Number.NaN;
+    const [early, late] = [findLevel(usage.slice(quarter, 2 * quarter)), findLevel(usage.slice(-quarter))];
     const show = (value: number): string =>
       quantity.endsWith('Bytes') ? `${(value / MEBIBYTE).toFixed(2)} MiB` : String(value);
     const text = `${quantity.replace('Bytes', '')} ${show(early)} -> ${show(late)}`;
