@@ -14,6 +14,7 @@ import type { SecretOutput } from './terminal/secret-output.ts';
 import type { Format, Output, Prompts } from './terminal/terminal.ts';
 import type { Secret } from '../core/secret.ts';
 import type { HeldLogin } from '../vault/login/held.ts';
+import type { Surroundings } from '../vault/login/method.ts';
 import type { ClusterLogin, Login } from '../vault/login/outcome.ts';
 import type { Entered } from '../vault/namespace.ts';
 import type { Peer } from '../vault/peer.ts';
@@ -32,7 +33,7 @@ export interface Streams {
   readonly takeSignals?: TakeSignals;
 }
 
-interface LoginOptions {
+interface LoginOptions extends Pick<Surroundings, 'refusals'> {
   /** Saves a request: a token that is at hand is not looked up first (see `Surroundings` in vault/login). */
   readonly unchecked?: boolean;
   /** A token that quorate made is not revoked when the command ends: something hangs on it that outlives the command. */
@@ -144,14 +145,26 @@ export async function createContext(
   /** Whether it was said which of two servers is meant. */
   let isSaid = false;
   let config: Promise<Config | undefined> | undefined;
-  const logIn = async (peer: Peer, auth: AuthSettings, unchecked: boolean, cancel?: AbortSignal): Promise<Login> => {
+  const logIn = async (
+    peer: Peer,
+    auth: AuthSettings,
+    { unchecked = false, signal: cancel, refusals }: LoginOptions = {},
+  ): Promise<Login> => {
     const { login } = await import('../vault/login/login.ts');
     if (auth.method === 'jwt' && auth.variable !== undefined) spent.add(auth.variable);
     const password = async (): Promise<Secret> =>
       context.prompts.secret('Password', { instead: 'password-file in quorate.yaml' });
     // Whoever logs in after an interruption clears away what was begun.
     const heard = cancel ?? (signal.aborted ? new AbortController().signal : signal);
-    return login(peer, auth, { env, home: env['HOME'] ?? homedir(), signal: heard, password, unchecked, unwrapped });
+    return login(peer, auth, {
+      env,
+      home: env['HOME'] ?? homedir(),
+      signal: heard,
+      password,
+      unchecked,
+      unwrapped,
+      refusals,
+    });
   };
   const keep = (cluster: ConnectedCluster): ConnectedCluster => {
     connected.push(...cluster.peers);
@@ -192,10 +205,10 @@ export async function createContext(
       ]);
       return keep(await connectCluster({ cluster }, await loadConfig(configFile), {}, cwd)).peers;
     },
-    login: async (peer, auth = { method: 'token' }, { unchecked = false, lasting = false, signal: cancel } = {}) => {
-      const made = await logIn(peer, auth, unchecked, cancel);
+    login: async (peer, auth = { method: 'token' }, options = {}) => {
+      const made = await logIn(peer, auth, options);
       // A batch token, which has no accessor, cannot be revoked: it is short-lived instead.
-      if (made.own && !lasting && made.accessor !== undefined) {
+      if (made.own && options.lasting !== true && made.accessor !== undefined) {
         // Never a token to the peers of another cluster.
         const peers = clusters.find((one) => one.includes(peer)) ?? [peer];
         logins.push({ login: { ...made, session: made.session.at(peer) }, peers });
@@ -211,7 +224,7 @@ export async function createContext(
       return entered;
     },
     heldLogin: ({ peers, auth }) => {
-      const make = (peer: Peer): Promise<Login> => logIn(peer, auth, false);
+      const make = (peer: Peer): Promise<Login> => logIn(peer, auth);
       // A token that somebody else made is theirs to revoke.
       if (auth.method === 'token' || auth.method === 'token-file') {
         return { login: make, end: () => Promise.resolve([]) };

@@ -101,17 +101,18 @@ export async function runProgram(context: Context, options: ProgramOptions, requ
     const mask = options.mask === true ? (await import('./mask-secrets.ts')).createMasker(context) : undefined;
     if (context.signal.aborted) cancelling.abort();
     let env: Record<string, string> = {};
+    const ignored = new Set<string>();
     const result = await runWithCredentials({
       providers,
       policy,
       async prepare(credentials) {
         // The variables that quorate logs in with are known only after the login.
         const callers = await context.programEnvironment(options['keep-token'] === true);
-        env = buildEnvironment(
-          options.pristine === true ? { PATH: callers['PATH'] ?? '' } : callers,
-          credentials,
-          plain,
-        );
+        const inherited = options.pristine === true ? { PATH: callers['PATH'] ?? '' } : callers;
+        env = buildEnvironment(inherited, credentials, plain, (name) => {
+          if (!ignored.has(name)) warn(`${name} of the env file is ignored, because it would override a credential`);
+          ignored.add(name);
+        });
         const input = credentials.find((credential) => credential.input !== undefined)?.input;
         const descriptors = inheritedDescriptors(context.env, options.login);
         const job = { command, env, cwd: context.cwd, descriptors, ...defined({ input, capture }) };
@@ -146,7 +147,8 @@ export async function runProgram(context: Context, options: ProgramOptions, requ
 /** All logins of a run share the cluster's connections, and `JobLogin` revokes them. */
 async function openLogin(context: Context, choice: ClusterChoice): Promise<JobLogin> {
   const { peers, auth } = await context.cluster(choice);
+  const options = { unchecked: true, lasting: true, refusals: new Map() };
   const logIn = (signal?: AbortSignal): ReturnType<Context['atLeader']> =>
-    context.atLeader(peers, (peer) => context.login(peer, auth, { unchecked: true, lasting: true, signal }), signal);
+    context.atLeader(peers, (peer) => context.login(peer, auth, { ...options, signal }), signal);
   return new JobLogin(await logIn(), logIn, context.output.warn);
 }

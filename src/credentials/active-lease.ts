@@ -1,7 +1,7 @@
 import { showDuration } from '../core/duration.ts';
-import { isQuorateError } from '../core/errors.ts';
+import { EXIT, isQuorateError } from '../core/errors.ts';
 import type { CallOptions } from '../vault/peer.ts';
-import { type Renewal, renewSelf } from '../vault/tokens.ts';
+import { isTokenRejected, type Renewal, renewSelf, requestSelf } from '../vault/tokens.ts';
 import { discardToken, type LeaseToken } from './child-token.ts';
 import type { CredentialState, JobCredential, Lifetime, Revocation } from './credential.ts';
 import type { IdempotencyKey } from './idempotency.ts';
@@ -113,8 +113,14 @@ export class ActiveLease<T extends { readonly lease: Lease }> implements Lifetim
   async #check(signal: AbortSignal): Promise<CredentialState> {
     // Such a token may not look up leases, or would spend its uses on it.
     if (this.token.renewalObstacle !== undefined) return 'current';
-    const state = await lookUpLease(this.#context.login.session, this.secret.lease.id, { signal });
-    return state === undefined || state.ttl < 0 ? 'revoked' : 'current';
+    try {
+      const state = await lookUpLease(this.#context.login.session, this.secret.lease.id, { signal });
+      return state === undefined || state.ttl < 0 ? 'revoked' : 'current';
+    } catch (error) {
+      if (!isQuorateError(error) || error.exit !== EXIT.denied) throw error;
+      // quorate has no token that may look up the lease, but the lease ends with its own token.
+      return isTokenRejected(await requestSelf(this.token.session, { signal })) ? 'revoked' : 'current';
+    }
   }
 
   stopRenewing(): void {

@@ -1,3 +1,4 @@
+import { QuorateError } from '../core/errors.ts';
 import type { JobEnd } from '../core/programs/job.ts';
 import type { Secret } from '../core/secret.ts';
 
@@ -75,6 +76,9 @@ export interface IssueOptions {
   /** The credential to be replaced, which stays in use until then. A revoked one has expired. */
   readonly previous?: Pick<Lifetime, 'expiresAt'>;
 }
+
+/** A lost reply whose lease, if there is one, belongs to a token that quorate may not revoke. */
+export class OrphanedLeaseError extends QuorateError {}
 
 /** Issues one credential. @throws QuorateError, after revoking anything that it created. */
 export type Provider = (options: IssueOptions) => Promise<JobCredential>;

@@ -6,6 +6,7 @@ const MAX_VARIABLE_BYTES = 128 * 1024;
 
 /**
  * Builds a program's environment. Credentials win over `plain`, which wins over the caller's variables.
+ * @param onIgnored is called for each variable of `plain` that the program does not get.
  * @throws QuorateError `usage` if two credentials set one variable; `program-missing` (126) for a value that no variable
  *   can hold.
  */
@@ -13,6 +14,7 @@ export function buildEnvironment(
   callers: Readonly<Record<string, string>>,
   credentials: readonly Pick<JobCredential, 'name' | 'variables' | 'overriddenBy'>[],
   plain: ReadonlyMap<string, string> = new Map(),
+  onIgnored?: (name: string) => void,
 ): Record<string, string> {
   const added = new Map<string, string>();
   for (const credential of credentials) {
@@ -25,9 +27,10 @@ export function buildEnvironment(
       added.set(name, value);
     }
   }
-  const requested = new Map([...plain, ...added]);
-  for (const [name, value] of requested) assertFitsVariable(name, value);
   const removed = new Set(credentials.flatMap(({ overriddenBy = [] }) => overriddenBy));
+  const requested = new Map([...[...plain].filter(([name]) => !removed.has(name)), ...added]);
+  for (const [name, value] of plain) if (requested.get(name) !== value) onIgnored?.(name);
+  for (const [name, value] of requested) assertFitsVariable(name, value);
   return Object.fromEntries([...Object.entries(callers).filter(([name]) => !removed.has(name)), ...requested]);
 }
 

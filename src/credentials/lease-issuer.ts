@@ -10,7 +10,7 @@ import {
   selectLeaseToken,
   tokenSubstituted,
 } from './child-token.ts';
-import type { IssueOptions } from './credential.ts';
+import { type IssueOptions, OrphanedLeaseError } from './credential.ts';
 import { type Lease, renewLease } from './lease.ts';
 import { issueLeasedSecret } from './leased-secret.ts';
 import type { JobLogin, RenewedLogin } from './login.ts';
@@ -32,12 +32,15 @@ export function leaseIssuer<T extends { readonly lease: Lease }>(
       previous === undefined
         ? context.login.current.retain()
         : await logInForReplacement(context.login, lastLogin, previous.expiresAt, options);
+    const seen = { hasOwnToken: login.own };
     const createToken = async (): Promise<LeaseToken> => {
       if (key !== undefined && tokenRole !== undefined) {
+        seen.hasOwnToken = true;
         return createChildToken(login.session, { tokenRole, ttlMs }, options);
       }
       const token = await selectLeaseToken({ login, jobLogin: context.login, tokenRole, ttlMs }, options);
       if (token === undefined && engine.isLeaseOptional !== true) throw cannotRevoke(engine.name);
+      seen.hasOwnToken ||= token?.revoke !== undefined;
       return token ?? loginAsLeaseToken(login.session);
     };
     try {
@@ -51,12 +54,15 @@ export function leaseIssuer<T extends { readonly lease: Lease }>(
         secret = { ...secret, lease: await resumeLease(token, secret.lease, options) };
       }
       if (previous === undefined && context.tokenTtlMs !== undefined && token.ttlMs > ttlMs + ROUNDING_MS) {
-        context.warn(`--token-ttl has no effect on ${engine.name}: the login cannot create a renewable child token`);
+        context.warn(
+          `--token-ttl has no effect on ${engine.name}: it needs a token other than root that may create a child token`,
+        );
       }
       return new ActiveLease(engine, context, secret, token, login);
     } catch (error) {
       await login.release();
-      throw error;
+      if (seen.hasOwnToken || !isQuorateError(error, 'credential-reply-lost')) throw error;
+      throw new OrphanedLeaseError(error.code, error.message, { hint: error.hint });
     }
   };
 }

@@ -45,8 +45,6 @@ export class RenewedLogin {
     return renewSelf(this.session, undefined, options).catch((error: unknown) => {
       // Without the default policy a token cannot learn its expiry. Its next use will show it.
       if (isQuorateError(error, 'denied')) return { ttlMs: Infinity, isFinal: true };
-      // In a token's last second the server answers with status 500 (OpenBao and Vault).
-      if (isQuorateError(error) && error.message.includes('past the max TTL')) return { ttlMs: 0, isFinal: true };
       throw error;
     });
   }

@@ -1,4 +1,4 @@
-import { fstatSync } from 'node:fs';
+import { fstatSync, readFileSync, readlinkSync } from 'node:fs';
 
 /** Masking these would blank out ordinary log text, such as port numbers, and so reveal them anyway. */
 const TRIVIAL = /^(?:.{0,3}|true|false|null|\d{4,5})$/is;
@@ -16,10 +16,28 @@ export function renderMasks(secrets: readonly string[]): string {
 /** Variables that CI systems set. */
 const CI_VARIABLES = ['CI', 'GITLAB_CI', 'JENKINS_URL', 'TF_BUILD', 'TEAMCITY_VERSION'];
 
-function isPipe(descriptor: number): boolean {
+/** Matches a shell's `/proc/PID/stat`, and captures its parent. */
+const SHELL_STAT = /^\d+ \((?:ba|da|a|k|z)?sh\) \S (\d+)/;
+
+/** Whether a calling shell has put standard output into a pipeline or a command substitution. */
+function isOutputCaptured(): boolean {
+  try {
+    const output = readlinkSync('/proc/self/fd/1');
+    for (let pid = String(process.ppid); ;) {
+      const [, parent] = SHELL_STAT.exec(readFileSync(`/proc/${pid}/stat`, 'utf8')) ?? [];
+      if (parent === undefined) return false;
+      if (readlinkSync(`/proc/${pid}/fd/1`) !== output) return true;
+      pid = parent;
+    }
+  } catch {
+    return false;
+  }
+}
+
+function mayLeadToRunner(descriptor: number): boolean {
   try {
     const stats = fstatSync(descriptor);
-    return stats.isFIFO() || stats.isSocket();
+    return (stats.isFIFO() || stats.isSocket()) && !(descriptor === 1 && isOutputCaptured());
   } catch {
     return false;
   }
@@ -32,7 +50,7 @@ function isPipe(descriptor: number): boolean {
  */
 export function chooseMaskOutput(
   env: Readonly<Record<string, string | undefined>>,
-  isRunnerStream: (descriptor: number) => boolean = isPipe,
+  isRunnerStream: (descriptor: number) => boolean = mayLeadToRunner,
 ): number | string {
   if (env['GITHUB_ACTIONS'] === 'true') {
     return [2, 1].find(isRunnerStream) ?? "neither standard error nor standard output leads to GitHub's runner";

@@ -144,12 +144,16 @@ const UNSAFE_LOWER_CASE = /^(?:npm_config_.*|(?:https?|all)_proxy)$/;
 export function deriveVariable({ path, field, prefix = '', keepsNames }: Omit<Reference, 'name'>): string {
   const name = prefix + (keepsNames === true ? field : field.toUpperCase().replaceAll(/[^A-Z0-9_]/g, '_'));
   if (!/^[A-Za-z_][\w.-]*$/.test(name) || !/[A-Za-z]/.test(name)) {
-    throw new QuorateError('usage', `a field of ${path} cannot name a variable`, {
-      hint: `Name the variable: '${path}#FIELD=NAME'.`,
-    });
+    throw new QuorateError(
+      'usage',
+      `the field ${JSON.stringify(field.slice(0, 60))} of ${path} cannot name a variable`,
+      {
+        hint: `Add a prefix, as in '${path},prefix=APP_', or select the fields one by one: '${path}#FIELD=NAME'.`,
+      },
+    );
   }
   if (!UNSAFE.test(name) && !UNSAFE_LOWER_CASE.test(name)) return name;
   throw new QuorateError('usage', `${path} has a field ${name}, which would change how programs run`, {
-    hint: `To pass it anyway, write '${path}#${field}=${name}'. Otherwise name the fields that you need.`,
+    hint: `Add a prefix, as in '${path},prefix=APP_', or select the fields one by one. '${path}#${field}=${name}' passes this one.`,
   });
 }

@@ -1,8 +1,14 @@
 import { showDuration } from '../core/duration.ts';
-import { rethrowBug } from '../core/errors.ts';
+import { EXIT, rethrowBug } from '../core/errors.ts';
 import type { JobEnd } from '../core/programs/job.ts';
 import { backoffDelay, type Clock } from '../core/retry.ts';
-import type { CredentialState, JobCredential, Provider, Revocation } from './credential.ts';
+import {
+  type CredentialState,
+  type JobCredential,
+  OrphanedLeaseError,
+  type Provider,
+  type Revocation,
+} from './credential.ts';
 
 /** The user's choices for credentials that change or expire. */
 export interface ReplacementPolicy {
@@ -18,7 +24,7 @@ export interface ReplacementPolicy {
 export interface SlotReport extends Pick<JobCredential, 'kind' | 'name' | 'delivery'> {
   readonly revocations: readonly Revocation[];
   readonly replaced: number;
-  /** The number of old, proved revocations that were dropped to keep memory constant. */
+  /** The number of old revocations that were dropped to keep memory constant. */
   readonly omitted: number;
 }
 
@@ -155,7 +161,13 @@ export class Slot {
       this.#notBefore = Math.max(this.#notBefore, (clock.now() + this.expiresAt) / 2);
     } catch (error) {
       rethrowBug(error);
-      if (!signal.aborted) this.#fail(error.message);
+      if (error instanceof OrphanedLeaseError) {
+        this.#record({ state: 'expires', facts: { lease: 'unknown', revoked: 'unknown' }, left: [error.message] });
+      }
+      if (!signal.aborted)
+        this.#fail(
+          error.exit === EXIT.denied && error.hint !== undefined ? `${error.message}. ${error.hint}` : error.message,
+        );
     }
     return undefined;
   }
@@ -228,13 +240,19 @@ export class Slot {
     const { signal } = this.#ending;
     const retire = async (): Promise<void> => {
       while (clock.now() < at && !signal.aborted) await clock.sleep(at - clock.now(), signal);
-      this.#revocations.push(await credential.revoke({ isLast: false }));
-      if (this.#revocations.length <= MAX_REPORTED_REVOCATIONS) return;
-      const oldest = this.#revocations.findIndex(({ state }) => state !== 'failed');
-      if (oldest >= 0) this.#omitted += this.#revocations.splice(oldest, 1).length;
+      this.#record(await credential.revoke({ isLast: false }));
     };
     const retiring = retire().finally(() => this.#retiring.delete(retiring));
     this.#retiring.add(retiring);
+  }
+
+  #record(revocation: Revocation): void {
+    if (this.#revocations.push(revocation) <= MAX_REPORTED_REVOCATIONS) return;
+    // Failures are kept. Of credentials that only expire, at least the latest are, so the receipt stays unproved.
+    const oldest = (wanted: Revocation['state']): number =>
+      this.#revocations.findIndex(({ state }) => state === wanted);
+    const index = oldest('proved') >= 0 ? oldest('proved') : oldest('expires');
+    if (index >= 0) this.#omitted += this.#revocations.splice(index, 1).length;
   }
 
   /** Revokes the current credential and all earlier ones. Throws only bugs. */

@@ -107,10 +107,17 @@ function whyLeft({ username, expires }: Receipt, { why, said, closed, owns }: No
   } else if (why === 'refused') {
     lines.push('a database administrator has to remove it, or what blocks its removal');
   }
-  if (why !== 'refused') lines.push(`it expires at ${expires}, when the server tries to remove it`);
+  if (why !== 'refused') {
+    const hasExpired = Date.parse(expires) <= Date.now();
+    lines.push(
+      hasExpired
+        ? `it expired at ${expires}, so the server may have removed it already`
+        : `it expires at ${expires}, when the server tries to remove it`,
+    );
+  }
   lines.push(
     closed
-      ? 'until it is removed, it stays in the database, but is disabled: nobody can log in with it'
+      ? `${why === 'refused' ? 'until it is removed, it stays in the database, but' : 'it'} is disabled: nobody can log in with it`
       : 'until it is removed, it can be used, unless the database itself lets it expire (VALID UNTIL)',
   );
   return lines;

@@ -2,6 +2,7 @@ import { defined } from '../core/defined.ts';
 import { Fields, isRecord } from './fields.ts';
 import type { Flavour } from './flavour.ts';
 import type { Health, Leader, SealStatus } from './peer.ts';
+import { cleanLines } from './wording.ts';
 
 const UUID = /^[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}$/i;
 
@@ -28,6 +29,10 @@ export function partOf({ body }: { readonly body: unknown }, part: 'auth' | 'wra
   const found = isRecord(body) ? body[part] : undefined;
   return isRecord(found) ? found : {};
 }
+
+/** Returns a reply's warnings, cleaned for display. */
+export const readWarnings = ({ body }: { readonly body: unknown }): readonly string[] =>
+  cleanLines(isRecord(body) ? body['warnings'] : undefined);
 
 /** The names in an answer to LIST. */
 export function keysIn(reply: { readonly body: unknown } | undefined): readonly string[] {

@@ -53,7 +53,9 @@ export interface Renewal {
 export async function renewSelf(session: Requester, incrementMs?: number, options?: CallOptions): Promise<Renewal> {
   const body = incrementMs === undefined ? {} : { increment: `${Math.ceil(incrementMs / 1000)}s` };
   const reply = await session.request('POST', RENEW_PATH, body, { ...options, repeatable: true });
-  if (isTokenRejected(reply)) return { ttlMs: 0, isFinal: true };
+  // In a token's last second, both servers answer with status 500.
+  const isPastMaximum = reply.errors.some((line) => line.includes('past the max TTL'));
+  if (isPastMaximum || isTokenRejected(reply)) return { ttlMs: 0, isFinal: true };
   if (reply.status === 400 || (reply.status === 403 && reply.errors.length > 0)) {
     const seconds = Number((await lookUpSelf(session, options))['ttl'] ?? 0);
     return { ttlMs: seconds === 0 ? Infinity : seconds * 1000, isFinal: true };

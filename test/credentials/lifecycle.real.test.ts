@@ -137,7 +137,7 @@ scenario(
   'a reload masks the new files, and keeps the process',
   ({ inFiles }) => inFiles === true,
   async (provider) => {
-    const options = ['--reload', 'SIGHUP', '--on-expiry', 'replace', '--mask'];
+    const options = ['--reload', 'SIGHUP', '--mask'];
     const service = await startService(provider, { brief: true, options, env: GITHUB });
     await service.awaitNext();
     await waitUntil('the service has reloaded', () => service.logged('reload').length > 0);

@@ -125,6 +125,8 @@ describe('a program in a terminal', () => {
     terminal.press('ctrl-z');
     await terminal.waitFor('Stopped');
     terminal.enter('fg');
+    // The shell names the job once it has handed the terminal back.
+    await terminal.waitFor(/fg\n.*sh ask/);
     terminal.enter('answer');
     await terminal.waitFor('got answer');
     expect(lines('events')).toEqual(['start', 'INT']);
@@ -175,6 +177,8 @@ describe('--mask', () => {
     [`${MASKED} > report 2>&1; cat report`, { GITHUB_ACTIONS: 'true' }],
     [`${MASKED} 2>&1`, { CI: 'true', GITLAB_CI: 'true' }],
     [`${MASKED} > report 2>&1; cat report`, {}],
+    [`${MASKED} 2>&1 | cat`, {}],
+    [`out=$(${MASKED} 2> log); cat log; echo "$out"`, { GITHUB_ACTIONS: 'true' }],
   ])('prints a warning in place of the secret: %s with %j', async (line, variables) => {
     expect((await shell(line, variables)).stdout).toMatch(/^warning {2}secrets are not masked: [^\n]+\nreport\n$/);
   });

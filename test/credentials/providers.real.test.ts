@@ -164,6 +164,64 @@ describe('several databases', () => {
   });
 });
 
+it('an env file cannot send the program to another database', async () => {
+  await writeFile(join(shared().folder, 'service.env'), 'PGSERVICE=other\nPGUSER=other\n');
+  const { stdout, stderr } = await run(['--db', 'readonly', '--env-file', 'service.env'], 'psql -XAtc "SELECT user"');
+  expect(stdout).toMatch(/^v-/);
+  expect(stderr).toMatch(/PGSERVICE of the env file is ignored[^]*PGUSER of the env file is ignored/);
+});
+
+describe('a service whose token ends', () => {
+  it('is terminated at the next check if it has no other login', async () => {
+    const env = await tokenFor('parent', { 'database/*': 'read', 'auth/token/create': 'update' });
+    const options = ['--db', 'readonly', '--watch-interval', '1s', '--token-ttl', '1h'];
+    const running = start(options, 'echo > child; exec sleep 900', env);
+    await waitUntil('the program runs', () => read('child') !== '');
+    await post('auth/token/revoke', { token: env.BAO_TOKEN });
+    expect((await running.ended).stderr).toContain('is no longer valid: asking the program to terminate');
+    await waitUntil('the user is gone', async () => (await shared().left()) === 0);
+  });
+
+  it('does not lock its AppRole out with a spent secret ID, and takes a new one', async () => {
+    await tokenFor('spent', { 'secret/data/spent': 'read' });
+    await post('secret/data/spent', { data: { password: 'old-value' } });
+    await post('sys/auth/approle', { type: 'approle' });
+    await post('auth/approle/role/once', {
+      role_id: 'once',
+      secret_id_num_uses: 1,
+      token_policies: ['spent'],
+      token_ttl: '4s',
+      token_max_ttl: '4s',
+    });
+    const writeSecretId = async () =>
+      shared().secretFile(
+        'once',
+        String(at((await post('auth/approle/role/once/secret-id')).body, 'data', 'secret_id')),
+      );
+    await writeSecretId();
+    const proxy = await startCuttingProxy(shared().live.cluster);
+    const options = [
+      '--kv',
+      'secret/spent',
+      '--watch',
+      '--watch-interval',
+      '1s',
+      '--login',
+      'approle,role-id=once,secret-id-file=once',
+    ];
+    const running = start(options, 'echo "$PASSWORD" > spent; exec sleep 300', { BAO_ADDR: proxy.address });
+    const count = (path: string): number => proxy.requests.filter((one) => one.endsWith(path)).length;
+    await waitUntil('many checks have failed', () => count('secret/data/spent') > 11);
+    expect(count('approle/login')).toBe(2);
+    await post('secret/data/spent', { data: { password: 'new-value' } });
+    await post('auth/approle/role/once', { token_ttl: '1h', token_max_ttl: '1h' });
+    await writeSecretId();
+    await waitUntil('the change arrives', () => read('spent') === 'new-value\n');
+    running.child.kill('SIGTERM');
+    await running.ended;
+  });
+});
+
 describe('an option without effect', () => {
   it.each([
     [['--kv', 'secret/prod/app', '--preset', 'url'], '--preset has no effect'],
@@ -260,6 +318,32 @@ describe('--write', () => {
     const [plaintext = '', ciphertext] = ended.stdout.split('\n');
     expect(Buffer.from(plaintext, 'base64'), ended.stderr).toHaveLength(16);
     expect(at((await post('transit/decrypt/data', { ciphertext })).body, 'data', 'plaintext')).toBe(plaintext);
+  });
+
+  it('reports a parameter that the server ignored, and claims no revocation', async () => {
+    const { stderr } = await run(['--write', 'transit/random/8?fromat=hex', '--receipt', 'random.json'], 'true');
+    expect(stderr).toContain('unrecognized parameters: [fromat]');
+    expect(JSON.parse(read('random.json'))).toMatchObject({ proved: false, credentials: [{ revoked: 'no-lease' }] });
+  });
+
+  it("follows a certificate's expiry", async () => {
+    await post('sys/mounts/pki', { type: 'pki' });
+    await post('pki/root/generate/internal', { common_name: 'Test root', key_type: 'ec', not_before_duration: '1h' });
+    await post('pki/roles/web', { allow_any_name: true, key_type: 'ec', key_bits: 256 });
+    const ended = await run(['--write', 'pki/issue/web?common_name=app&ttl=5s#certificate'], 'exec sleep 300');
+    expect([ended.status, ended.stderr]).toEqual([143, expect.stringContaining('asking the program to terminate')]);
+  });
+
+  it('leaves no token that the path created, and keeps its own', async () => {
+    const accessors = async (): Promise<unknown> =>
+      at((await shared().admin('LIST', 'auth/token/accessors')).body, 'data', 'keys');
+    const env = await tokenFor('orphans', { 'auth/token/create-orphan': 'update' });
+    const before = new Set((await accessors()) as string[]);
+    for (const path of ['auth/token/create-orphan?policies=default', 'auth/token/renew-self']) {
+      expect(errorCode(await run(['--write', path], 'true', env))).toBe('usage');
+    }
+    expect(((await accessors()) as string[]).filter((accessor) => !before.has(accessor))).toEqual([]);
+    await post('auth/token/lookup', { token: env.BAO_TOKEN });
   });
 
   it('is not repeated after a lost reply', async () => {

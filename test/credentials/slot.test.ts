@@ -4,6 +4,7 @@ import {
   type JobCredential,
   type Lifetime,
   NOTHING_TO_REVOKE,
+  OrphanedLeaseError,
   type Provider,
 } from '../../src/credentials/credential.ts';
 import { ExpiryGuard } from '../../src/credentials/expiry-guard.ts';
@@ -68,6 +69,14 @@ describe('a slot', () => {
     await run(500 * 36_000 + 1, 36_000);
     const { replaced, omitted, revocations } = await slot.end(undefined);
     expect([replaced, counts.revoked, omitted, revocations.length, warnings]).toEqual([500, 501, 400, 101, []]);
+  });
+
+  it('reports a lease that a lost reply may have left behind', async () => {
+    const { slot, run } = createSlot('restart', () =>
+      Promise.reject(new OrphanedLeaseError('credential-reply-lost', 'lost')),
+    );
+    await run(36_001);
+    expect((await slot.end(undefined)).revocations.map(({ state }) => state)).toEqual(['expires', 'proved']);
   });
 
   it('issues nothing if a late renewal succeeds', async () => {

@@ -1,16 +1,20 @@
 import { isDeepStrictEqual } from 'node:util';
 import { QuorateError } from '../../core/errors.ts';
+import { Secret } from '../../core/secret.ts';
 import { isRecord } from '../../vault/fields.ts';
 import type { CallOptions, Reply } from '../../vault/peer.ts';
 import { refusal } from '../../vault/refusal.ts';
-import { type Members, payloadOf } from '../../vault/responses.ts';
+import { type Members, payloadOf, readAuth, readWarnings } from '../../vault/responses.ts';
 import { serverCli } from '../../vault/server-cli.ts';
+import type { TokenSession } from '../../vault/tokens.ts';
 import type { Asker } from '../../vault/versioned.ts';
-import { type JobCredential, NO_EXPIRY, type Provider, type Revocation } from '../credential.ts';
+import { discardToken, openChildToken } from '../child-token.ts';
+import { type JobCredential, lifetimeUntil, NO_EXPIRY, type Provider, type Revocation } from '../credential.ts';
 import { IdempotencyKey } from '../idempotency.ts';
 import { type Lease, requestLease } from '../lease.ts';
 import { leaseIssuer } from '../lease-issuer.ts';
 import type { ProviderContext } from '../provider-context.ts';
+import { describeRevocation } from '../revoke.ts';
 import type { Selector } from '../selector.ts';
 import { createDelivery, readFields, type Selection, selectFields } from './fields.ts';
 
@@ -50,7 +54,8 @@ interface PathSecret {
   readonly data: Members;
 }
 
-const NO_LEASE: Revocation = { state: 'proved', facts: { revoked: 'no-lease' }, left: [] };
+/** AWS clients would send the caller's session token together with the new keys. */
+const AWS_SESSION_VARIABLES = ['AWS_SESSION_TOKEN', 'AWS_SECURITY_TOKEN'];
 /** A static role's countdown, which differs in every reply. */
 const COUNTDOWN_FIELD = 'ttl';
 
@@ -64,15 +69,13 @@ export function pathProvider(spec: PathSpec, context: ProviderContext): Provider
   const method = operation === 'read' ? 'GET' : 'POST';
 
   const readData = (reply: Reply): Members => {
-    const data = payloadOf(reply);
+    // A null, such as the session token of an IAM user, is no value.
+    const data = Object.fromEntries(Object.entries(payloadOf(reply)).filter(([, value]) => value !== null));
     if (reply.status === 200 && Object.keys(data).length > 0) return data;
     if (reply.status < 300) throw new QuorateError('server-response', `${path} answered without data`);
-    const hint =
-      reply.status === 403
-        ? `The login needs: path "${path}" { capabilities = ["${operation === 'read' ? 'read' : 'update'}"] }`
-        : `${serverCli()} path-help ${path} shows the path's operations (--read or --write) and parameters.`;
-    throw refusal('the server', `${method} ${path}`, reply, hint);
+    throw refusal('the server', `${method} ${path}`, reply, explainRefusal(spec, reply));
   };
+  const reported = new Set<string>();
   const request = async (requester: Asker, options: CallOptions): Promise<PathSecret> => {
     const [call, query] = operation === 'read' ? [{}, { query: parameters }] : [{ body: parameters }, {}];
     // Each token has its own cubbyhole.
@@ -82,6 +85,12 @@ export function pathProvider(spec: PathSpec, context: ProviderContext): Provider
       { method, path, role: path, ...call },
       { ...options, ...query },
     );
+    await assertNoToken(session, path, reply);
+    // A mistyped parameter causes only a warning, and the default may be a far longer TTL.
+    for (const warning of readWarnings(reply).filter((text) => !reported.has(text))) {
+      context.warn(`${path}: ${warning}`);
+      reported.add(warning);
+    }
     return { lease, data: readData(reply) };
   };
   const names = [operation, path, JSON.stringify(Object.entries(parameters).toSorted())];
@@ -117,23 +126,55 @@ export function pathProvider(spec: PathSpec, context: ProviderContext): Provider
   return async (options) => {
     const active = await issue(options);
     const { lease, data } = active.secret;
-    if (lease.id === '') {
-      await active.release(true);
-      const revoke = (): Promise<Revocation> => Promise.resolve(NO_LEASE);
-      return {
-        kind: 'path',
-        name: path,
-        ...(await deliver(select(data))),
-        lifetime: NO_EXPIRY,
-        ...follow(data),
-        revoke,
-      };
+    const describe = async () => {
+      const delivery = await deliver(select(data));
+      const overriddenBy = delivery.variables.has('AWS_ACCESS_KEY_ID') ? AWS_SESSION_VARIABLES : [];
+      return { kind: 'path', name: path, ...delivery, overriddenBy } as const;
+    };
+    if (lease.id !== '') {
+      // Revoking the lease of an AWS STS credential does not invalidate it.
+      const outlivesLease = [data['session_token'], data['security_token']].some(Boolean);
+      return active.provide(describe, ({ isLast }) =>
+        active.revoke(isLast, `the lease ${lease.id}`, {}, outlivesLease),
+      );
     }
-    // Revoking the lease of an AWS STS credential does not invalidate it.
-    const outlivesLease = [data['session_token'], data['security_token']].some(Boolean);
-    return active.provide(
-      async () => ({ kind: 'path', name: path, ...(await deliver(select(data))) }),
-      ({ isLast }) => active.revoke(isLast, `the lease ${lease.id}`, {}, outlivesLease),
-    );
+    await active.release(true);
+    // The PKI engine returns this field, in seconds since 1970.
+    const { expiration } = operation === 'write' ? data : {};
+    const lifetime = typeof expiration === 'number' ? lifetimeUntil(expiration * 1000) : NO_EXPIRY;
+    const revoke = (): Promise<Revocation> => Promise.resolve(describeUnleased(spec, lifetime.expiresAt));
+    return { ...(await describe()), lifetime, ...follow(data), revoke };
   };
+}
+
+/** A read returns a stored secret, as with KV. A write may have created a credential that nothing revokes. */
+function describeUnleased({ operation, path }: PathSpec, expiresAt: number): Revocation {
+  const facts = { revoked: 'no-lease' };
+  if (operation === 'read') return { state: 'proved', facts, left: [] };
+  const subject = `the result of ${path}`;
+  if (expiresAt === Infinity) return { state: 'expires', facts, left: [`${subject} has no lease, and is not revoked`] };
+  return describeRevocation({ subject, expiresAt }, { result: expiresAt < Date.now() ? 'expired' : 'expires' });
+}
+
+/** Revokes a token that the path has created. @throws QuorateError `usage` if there is one. */
+async function assertNoToken(parent: TokenSession, path: string, reply: Reply): Promise<void> {
+  const auth = readAuth(reply.body);
+  if (auth === undefined) return;
+  // A path such as renew-self returns the caller's own token, which is not quorate's to revoke.
+  const isCreated = /^auth\/token\/create|^auth\/.+\/login(?:\/|$)/.test(path);
+  const isGone =
+    isCreated && (await discardToken(openChildToken(parent, Secret.fromText(auth.token), 0, auth.accessor)));
+  const fate = isGone ? 'The token was revoked.' : `The token is still valid. Its accessor: ${auth.accessor}.`;
+  throw new QuorateError('usage', `${path} returns a token, and not a secret`, {
+    hint: `${fate} To give the program a token, use --transit or --keep-token.`,
+  });
+}
+
+function explainRefusal({ operation, path }: PathSpec, { status, errors }: Reply): string {
+  if (status === 403)
+    return `The login needs: path "${path}" { capabilities = ["${operation === 'read' ? 'read' : 'update'}"] }`;
+  if (errors.some((line) => line.includes('no handler for route'))) {
+    return `No engine is mounted there. ${serverCli()} secrets list shows the mounts.`;
+  }
+  return `Check the role's name. ${serverCli()} path-help ${path} shows the operations (--read or --write) and parameters.`;
 }

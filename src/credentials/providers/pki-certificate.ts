@@ -3,7 +3,7 @@ import { QuorateError } from '../../core/errors.ts';
 import { Secret } from '../../core/secret.ts';
 import type { CallOptions } from '../../vault/peer.ts';
 import { refusal } from '../../vault/refusal.ts';
-import { payloadOf } from '../../vault/responses.ts';
+import { payloadOf, readWarnings } from '../../vault/responses.ts';
 import { isTokenRejected } from '../../vault/tokens.ts';
 import type { Asker } from '../../vault/versioned.ts';
 import type { Revocation } from '../credential.ts';
@@ -48,6 +48,7 @@ export async function issueCertificate(
   session: Asker,
   spec: RoleRequest,
   options: CallOptions,
+  warn?: (text: string) => void,
 ): Promise<IssuedCertificate> {
   const path = `${spec.mount}/issue/${spec.role}`;
   const list = (name: string): string | undefined => spec.settings.get(name)?.join(',');
@@ -66,6 +67,7 @@ export async function issueCertificate(
       : `The login needs: path "${path}" { capabilities = ["update"] }. Check that the role allows these names and this ttl.`;
     throw engineRefusal(spec, `POST ${path}`, reply, says('common_name') ? commonNameHint(spec) : hint);
   }
+  for (const warning of readWarnings(reply)) warn?.(`${path}: ${warning}`);
   const { certificate, private_key: key, ca_chain: chain, issuing_ca: issuer } = payloadOf(reply);
   if (typeof certificate !== 'string' || typeof key !== 'string') {
     throw new QuorateError('server-response', `${path} answered without a certificate and its key`);

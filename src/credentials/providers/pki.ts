@@ -34,8 +34,8 @@ export function pkiProvider(spec: RoleRequest, context: ProviderContext): Provid
   const revoke = (issued: IssuedCertificate): Promise<Revocation> =>
     revokeCertificate(session, spec, issued, context.revokeTimeoutMs);
 
-  const issueChecked = async (options: CallOptions): Promise<IssuedCertificate> => {
-    const issued = await issueCertificate(session, spec, options);
+  const issueChecked = async (options: CallOptions, isFirst: boolean): Promise<IssuedCertificate> => {
+    const issued = await issueCertificate(session, spec, options, isFirst ? context.warn : undefined);
     try {
       assertNotExpired(`${mount}/${role}`, issued.expiresAt);
       // A role may need no name and still set a subject, so only the certificate shows whether it has one.
@@ -65,7 +65,7 @@ export function pkiProvider(spec: RoleRequest, context: ProviderContext): Provid
         stored.key.wipe();
         return undefined;
       },
-      claim: () => ({ issue: () => issueChecked(options) }),
+      claim: () => ({ issue: () => issueChecked(options, previous === undefined) }),
       serialize: ({ certificate, chain, key: secret }) => ({ certificate, chain, key: secret.exposeText() }),
       discard: revoke,
     });

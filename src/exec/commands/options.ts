@@ -65,7 +65,7 @@ export const options = {
     value: 'WHAT',
     choices: ['term', 'ignore', 'restart', 'replace'],
     description:
-      'when a credential can no longer be renewed: terminate the program (default), let it continue, restart it with a new one (default with --watch), or replace its files',
+      'when a credential can no longer be renewed: terminate the program (default), let it continue, restart it with a new one (default with --watch), or replace its files (default with --reload)',
   },
   'idempotency-key': {
     value: 'KEY',

@@ -81,7 +81,7 @@ export async function readSpec(context: Context, values: Values): Promise<ExecSp
     writes: selectors('write'),
     plain,
     reloadSignal,
-    onExpiry: onExpiry ?? (isWatched && reloadSignal === undefined ? 'restart' : 'term'),
+    onExpiry: onExpiry ?? (reloadSignal !== undefined ? 'replace' : isWatched ? 'restart' : 'term'),
   };
   assertConsistent(spec, values);
   for (const warning of listIneffectiveOptions(spec, values)) warn(warning);

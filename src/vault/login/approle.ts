@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto';
 import type { AuthOf } from '../../config/logins.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { readSecretFile } from '../../core/files/files.ts';
@@ -7,16 +8,33 @@ import type { LoginMethod, Surroundings } from './method.ts';
 import { loginAt, type Understand } from './outcome.ts';
 
 /**
+ * After five failed logins, less than 15 minutes apart, both servers lock the role for all its clients (user lockout). So a
+ * refused secret ID is not sent again for longer than that. A new one in the file is sent at once.
+ */
+const REFUSAL_PAUSE_MS = 16 * 60_000;
+
+/**
  * With a role id from the settings and a secret id from a file that is its owner's alone, be it wrapped.
  * @throws QuorateError as `loginAt`; `login-wrap-opened`, `outcome-unknown`, as `unwrapSecretId`.
  */
 export const withAppRole: LoginMethod<'approle'> = async (peer, auth, surroundings, options) => {
   const secretId = await secretIdFor(peer, auth, surroundings, options);
+  const { refusals } = surroundings;
+  const digest =
+    refusals === undefined ? '' : secretId.expose((bytes) => createHash('sha256').update(bytes).digest('hex'));
+  const refusal = refusals?.get(digest);
+  if (refusal !== undefined && Date.now() - refusal.at < REFUSAL_PAUSE_MS) {
+    secretId.wipe();
+    throw refusal.error;
+  }
   try {
     const body = { role_id: auth['role-id'], secret_id: secretId };
     return await loginAt(peer, `auth/${auth.mount}/login`, body, options, understand(peer, auth.mount));
   } catch (error) {
-    if (isQuorateError(error, 'denied')) forget(auth, surroundings);
+    if (isQuorateError(error, 'denied')) {
+      forget(auth, surroundings);
+      refusals?.set(digest, { at: Date.now(), error });
+    }
     throw error;
   } finally {
     secretId.wipe();

@@ -1,6 +1,7 @@
 import type { AuthMethod, AuthOf } from '../../config/logins.ts';
 import type { Environment } from '../environment.ts';
 import type { CallOptions, Peer } from '../peer.ts';
+import type { QuorateError } from '../../core/errors.ts';
 import type { Secret } from '../../core/secret.ts';
 import type { Login } from './outcome.ts';
 
@@ -19,6 +20,8 @@ export interface Surroundings {
   readonly unchecked?: boolean;
   /** Secret ids that were unwrapped, which can be done once only, by their files. Whoever gives it wipes them. */
   readonly unwrapped?: Map<string, Secret>;
+  /** For a command that logs in repeatedly: the refused credentials, by their SHA-256. */
+  readonly refusals?: Map<string, { readonly at: number; readonly error: QuorateError }> | undefined;
 }
 
 /** One way to log in on a server. */
