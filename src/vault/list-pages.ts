@@ -42,9 +42,10 @@ export async function readAllPages<R extends Reply>(
   const first = await send(LARGEST_PAGE);
   const firstKeys = keysIn(first);
   if (first.status !== 200) return first;
-  // The warning about `limit` turns the 404 of an empty list into a 200 without keys.
-  if (ignoresLimit(first)) return 'keys' in payloadOf(first) ? first : { ...first, status: 404, body: { errors: [] } };
-  if (firstKeys.length === 0 || isVaultKvVersion1(path, first)) return first;
+  // A warning about `limit` turns the 404 of an empty list into a 200 without data.
+  const hasNoData = isRecord(first.body) && 'data' in first.body && Object.keys(payloadOf(first)).length === 0;
+  if (hasNoData) return { ...first, status: 404, body: { errors: [] } };
+  if (firstKeys.length === 0 || ignoresLimit(first) || isVaultKvVersion1(path, first)) return first;
 
   const incomplete = (reason: string): string =>
     `the list of ${encodePath(path)} on ${peerName} is incomplete: ${reason}`;
