@@ -1,4 +1,4 @@
-import { X509Certificate } from 'node:crypto';
+import { createHash, X509Certificate } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
@@ -98,6 +98,50 @@ describe('exec with an idempotency key', () => {
     expect(got('third').keys).not.toBe(got('first').keys);
     expect(got('third').token).not.toBe(got('first').token);
     expect([await revoked(got('third')), await logins()]).toEqual([true, 0]);
+  });
+
+  it('keeps the released names and members of its entries, and restores a lease that has no stored token', async () => {
+    const { start, run, folder, ci, live } = shared();
+    const words = [...WORDS, '--idempotency-key', 'released', '--', 'sh', '-c'];
+    const killed = start([...words, script('stored', 'touch stored; exec sleep 300')]);
+    await waitUntil('the program runs', () => existsSync(join(folder, 'stored')));
+    killed.child.kill('SIGKILL');
+    const self = await callPeer(live.cluster, 0, 'GET', 'auth/token/lookup-self', { token: ci['BAO_TOKEN'] ?? '' });
+    const entity = String(at(self.body, 'data', 'entity_id'));
+    const pathFor = (names: readonly string[]): string =>
+      `quorate-db/data/${entity}/${createHash('sha256')
+        .update(JSON.stringify([...names, 'released']))
+        .digest('hex')}`;
+    const read = async (...names: readonly string[]): Promise<Record<string, unknown>> => {
+      const ciphertext = at(await call('GET', pathFor(names)), 'data', 'data', 'box');
+      const plaintext = at(
+        await call('POST', `quorate-transit/decrypt/${entity}`, { ciphertext }),
+        'data',
+        'plaintext',
+      );
+      return JSON.parse(Buffer.from(String(plaintext), 'base64').toString()) as Record<string, unknown>;
+    };
+    const entries = await Promise.all([
+      read('database', 'read'),
+      read('pki', 'web', '[["common-name",["app.internal"]]]'),
+      read('ssh', 'admin', '[["principal",["root"]]]'),
+      read('transit', 'payments', '[]'),
+    ]);
+    expect(entries.map((entry) => Object.keys(entry).toSorted().join())).toEqual([
+      'lease,password,token,username',
+      'certificate,chain,key',
+      'certificate,key',
+      'token',
+    ]);
+    // Released versions stored a Kubernetes lease without its token.
+    const plaintext = Buffer.from(JSON.stringify({ ...entries[0], token: undefined })).toString('base64');
+    const box = at(await call('POST', `quorate-transit/encrypt/${entity}`, { plaintext }), 'data', 'ciphertext');
+    await call('POST', pathFor(['database', 'read']), {
+      data: { state: 'issued', claim: '0', box },
+      options: { cas: 2 },
+    });
+    const again = await run([...words, script('restored', 'true')]);
+    expect([again.status, got('restored'), await logins()], again.stderr).toEqual([0, got('stored'), 0]);
   });
 
   it('is another request where something else is asked for', async () => {
