@@ -177,6 +177,11 @@ describe('a service whose token ends', () => {
     const options = ['--db', 'readonly', '--watch-interval', '1s', '--token-ttl', '1h'];
     const running = start(options, 'echo > child; exec sleep 900', env);
     await waitUntil('the program runs', () => read('child') !== '');
+    // Otherwise the token's first renewal may notice the revocation before the check does.
+    await waitUntil('the token was renewed', async () => {
+      const { body } = await post('auth/token/lookup', { token: env.BAO_TOKEN });
+      return typeof at(body, 'data', 'last_renewal_time') === 'number';
+    });
     await post('auth/token/revoke', { token: env.BAO_TOKEN });
     expect((await running.ended).stderr).toContain('is no longer valid: asking the program to terminate');
     await waitUntil('the user is gone', async () => (await shared().left()) === 0);
