@@ -12,7 +12,7 @@ import { JobLogin } from '../credentials/login.ts';
 import { PrivateFolder } from '../credentials/private-folder.ts';
 import type { ProviderContext } from '../credentials/provider-context.ts';
 import { type RunRequest, type RunResult, runWithCredentials } from '../credentials/runner.ts';
-import type { ReplacementPolicy } from '../credentials/slot.ts';
+import { failedRevocations, type ReplacementPolicy } from '../credentials/slot.ts';
 import type { ClusterChoice } from './connect-cluster.ts';
 import type { Context } from './context.ts';
 
@@ -126,7 +126,7 @@ export async function runProgram(context: Context, options: ProgramOptions, requ
       warn,
       say,
     });
-    const failed = result.reports.flatMap(({ revocations }) => revocations.filter(({ state }) => state === 'failed'));
+    const failed = failedRevocations(result.reports);
     for (const line of failed.flatMap(({ left }) => left)) warn(line);
     hasReceipt = true;
     await sink

@@ -100,6 +100,14 @@ export async function discardToken(token: LeaseToken): Promise<boolean> {
   return isGone;
 }
 
+/** Revokes the token of a reply that quorate does not use. @returns whether it is known to be gone. */
+export function discardIssuedToken(
+  parent: TokenSession,
+  { token, accessor }: { readonly token: string; readonly accessor: string },
+): Promise<boolean> {
+  return discardToken(openChildToken(parent, Secret.fromText(token), 0, accessor));
+}
+
 /**
  * Creates a child token, by the token role or with the parent's policies.
  * @throws QuorateError `denied`, `server-error`, `sealed`; `usage` for a root token or behind a forcing agent.

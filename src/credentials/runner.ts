@@ -6,7 +6,7 @@ import { systemClock } from '../core/retry.ts';
 import type { JobCredential, Provider } from './credential.ts';
 import { ExpiryGuard, MIN_STOP_MS } from './expiry-guard.ts';
 import { Program, STOP_GRACE_MS, STOP_SIGNALS } from './program.ts';
-import { type ReplacementPolicy, Slot, type SlotReport } from './slot.ts';
+import { failedRevocations, type ReplacementPolicy, Slot, type SlotReport } from './slot.ts';
 
 type StartJob = (guard: OrphanGuard) => Promise<Job>;
 
@@ -142,7 +142,7 @@ class Runner {
     this.#program?.stop(Date.now() + STOP_GRACE_MS, 'the program has not stopped: killing it');
     await this.#program?.ended;
     const reports = await Promise.all(this.#slots.map((slot) => slot.end(undefined)));
-    const failed = reports.flatMap(({ revocations }) => revocations.filter(({ state }) => state === 'failed'));
+    const failed = failedRevocations(reports);
     if (failed.length === 0 || !isQuorateError(error)) return error;
     this.#request.warn(error.message);
     const left = failed.flatMap((revocation) => revocation.left).join('; ');

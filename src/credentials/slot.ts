@@ -28,6 +28,9 @@ export interface SlotReport extends Pick<JobCredential, 'kind' | 'name' | 'deliv
   readonly omitted: number;
 }
 
+export const failedRevocations = (reports: readonly SlotReport[]): readonly Revocation[] =>
+  reports.flatMap(({ revocations }) => revocations.filter(({ state }) => state === 'failed'));
+
 interface SlotOptions {
   readonly policy: ReplacementPolicy;
   readonly clock: Clock;

@@ -75,7 +75,7 @@ export async function endKey(caller: Caller, request: EndRequest): Promise<Ended
     await revokeClaim(caller, stored.content);
     ended = { lease: null, at: new Date().toISOString(), tries: 1 };
   } else if (stored !== undefined && typeof lease === 'string') {
-    ended = { lease, ...(await revoke([caller], lease, request)) };
+    ended = { lease, ...(await revoke(caller, lease, request)) };
     const token = openStoredToken(caller, stored.content);
     if (token !== undefined) await discardToken(token);
   } else {

@@ -139,8 +139,8 @@ async function keysOf(caller: Caller, path: string, options: CallOptions): Promi
  * Revokes a database user, and verifies that the server no longer has its lease.
  * @throws QuorateError `lease-unrevoked` if that is not confirmed in time, or cannot succeed.
  */
-export async function revoke(callers: readonly Caller[], id: string, limits: RevokeLimits): Promise<Revoked> {
-  const outcome = await revokeLease(callers, id, { ...limits, isRefusal: isRefusedByDatabase });
+export async function revoke(caller: Caller, id: string, limits: RevokeLimits): Promise<Revoked> {
+  const outcome = await revokeLease([caller], id, { ...limits, isRefusal: isRefusedByDatabase });
   if ('at' in outcome) return outcome;
   throw new QuorateError(
     'lease-unrevoked',

@@ -55,11 +55,11 @@ const PASSING: ReadonlySet<ErrorCode> = new Set([
   ...(['server-unreachable', 'server-timeout', 'server-error', 'rate-limited'] as const),
   ...(['sealed', 'not-ready', 'leader-changed', 'outcome-unknown'] as const),
 ]);
-const PATIENCE = 60_000;
+const STORE_TIMEOUT_MS = 60_000;
 
 /**
  * Gives a secret new fields, where nobody has written it since `read`; its other fields stay. A lost reply is settled by
- * looking. @param patience milliseconds for which a server that does not answer is asked again.
+ * looking. @param timeoutMs the time for which a server that does not answer is retried.
  * @returns the version that has them.
  * @throws QuorateError `outcome-unknown` when they may be stored now or later. With every other code they are not:
  *   `secret-conflict` when somebody else wrote, and as `amendVersioned`.
@@ -69,7 +69,7 @@ export async function storeFields(
   place: VersionedPlace,
   read: VersionedEntry,
   fields: Fields,
-  patience = PATIENCE,
+  timeoutMs = STORE_TIMEOUT_MS,
 ): Promise<number> {
   /** Whether a write has left of which nobody knows what came of it, and whether the last request was a refused write. */
   const writes = { isOpen: false, isRefused: false };
@@ -97,7 +97,7 @@ export async function storeFields(
   };
   try {
     await retry(() => amendVersioned(watched, place, change), {
-      timeoutMs: patience,
+      timeoutMs,
       firstDelayMs: 1_000,
       maxDelayMs: 2_000,
       retryError: ({ code }) => PASSING.has(code) && !writes.isRefused,

@@ -1,6 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
 import { QuorateError } from '../../core/errors.ts';
-import { Secret } from '../../core/secret.ts';
 import { isRecord } from '../../vault/fields.ts';
 import type { CallOptions, Reply } from '../../vault/peer.ts';
 import { refusal } from '../../vault/refusal.ts';
@@ -8,7 +7,7 @@ import { type Members, payloadOf, readAuth, readWarnings } from '../../vault/res
 import { serverCli } from '../../vault/server-cli.ts';
 import type { TokenSession } from '../../vault/tokens.ts';
 import type { Asker } from '../../vault/versioned.ts';
-import { discardToken, openChildToken } from '../child-token.ts';
+import { discardIssuedToken } from '../child-token.ts';
 import { type JobCredential, lifetimeUntil, NO_EXPIRY, type Provider, type Revocation } from '../credential.ts';
 import { IdempotencyKey } from '../idempotency.ts';
 import { type Lease, requestLease } from '../lease.ts';
@@ -162,8 +161,7 @@ async function assertNoToken(parent: TokenSession, path: string, reply: Reply): 
   if (auth === undefined) return;
   // A path such as renew-self returns the caller's own token, which is not quorate's to revoke.
   const isCreated = /^auth\/token\/create|^auth\/.+\/login(?:\/|$)/.test(path);
-  const isGone =
-    isCreated && (await discardToken(openChildToken(parent, Secret.fromText(auth.token), 0, auth.accessor)));
+  const isGone = isCreated && (await discardIssuedToken(parent, auth));
   const fate = isGone ? 'The token was revoked.' : `The token is still valid. Its accessor: ${auth.accessor}.`;
   throw new QuorateError('usage', `${path} returns a token, and not a secret`, {
     hint: `${fate} To give the program a token, use --transit or --keep-token.`,

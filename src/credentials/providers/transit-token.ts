@@ -3,15 +3,8 @@ import { Secret } from '../../core/secret.ts';
 import type { CallOptions, ClusterSession, Reply } from '../../vault/peer.ts';
 import { refusal } from '../../vault/refusal.ts';
 import { readAuth } from '../../vault/responses.ts';
-import {
-  isTokenSubstituted,
-  renewSelf,
-  requestSelf,
-  revokeSelf,
-  type TokenSession,
-  tryRevokeSelf,
-} from '../../vault/tokens.ts';
-import { tokenSubstituted } from '../child-token.ts';
+import { isTokenSubstituted, renewSelf, requestSelf, revokeSelf, type TokenSession } from '../../vault/tokens.ts';
+import { discardIssuedToken, tokenSubstituted } from '../child-token.ts';
 import type { Revocation } from '../credential.ts';
 import { describeRevocation, revokeAndVerify, type RevokedFact } from '../revoke.ts';
 
@@ -90,10 +83,7 @@ export async function createKeyToken(
       },
     );
   } catch (error) {
-    const secret = Secret.fromText(auth.token);
-    const session = parent.withToken(secret);
-    await tryRevokeSelf(session, auth.accessor);
-    closeKeyToken({ secret, session });
+    await discardIssuedToken(parent, auth);
     throw error;
   }
 }

@@ -227,7 +227,7 @@ async function takeBack(
   key: string | undefined,
 ): Promise<void> {
   if (key !== undefined) return;
-  await revoke([caller], lease.id, { timeoutMs: 15_000 }).catch((error: unknown) => {
+  await revoke(caller, lease.id, { timeoutMs: 15_000 }).catch((error: unknown) => {
     context.output.warn(error instanceof QuorateError ? error.message : 'the credential could not be revoked');
   });
 }

@@ -91,7 +91,7 @@ async function revokeAll(caller: Caller, ids: readonly string[], limits: RevokeL
   for (const lease of ids) {
     try {
       const isUnknown = await isUnknownLease(caller, lease, limits.timeoutMs);
-      rows.push({ lease, ...(await revoke([caller], lease, limits)), ...(isUnknown ? { unknown: true } : {}) });
+      rows.push({ lease, ...(await revoke(caller, lease, limits)), ...(isUnknown ? { unknown: true } : {}) });
     } catch (error) {
       if (!(error instanceof Error)) throw error;
       failure ??= error;

@@ -73,7 +73,7 @@ export async function examineRole(request: ExamineRequest): Promise<Examined> {
       await end(request, { target: place, credential, hasEntered: session !== undefined }, findings);
     } catch (error) {
       // Whatever could not be found out: the credential goes before anything is said.
-      await revoke([caller], credential.lease.id, { timeoutMs: REVOKE_TIMEOUT });
+      await revoke(caller, credential.lease.id, { timeoutMs: REVOKE_TIMEOUT });
       throw error;
     } finally {
       credential.password.wipe();
@@ -184,7 +184,7 @@ async function end(
 ): Promise<void> {
   const witness = await openWitness(databases, target, credential);
   try {
-    const { tries } = await revoke([caller], credential.lease.id, { timeoutMs: REVOKE_TIMEOUT });
+    const { tries } = await revoke(caller, credential.lease.id, { timeoutMs: REVOKE_TIMEOUT });
     findings.push(ok('revoke', tries === 1 ? 'the lease is gone' : `the lease is gone, after ${tries} attempts`));
   } catch (error) {
     if (!isQuorateError(error, 'lease-unrevoked')) throw error;

@@ -132,7 +132,7 @@ export async function leaveOwnView(request: ExamineRequest, own: Probe, findings
   const made: Made[] = [];
   for (const one of wanted) if (await allows(session, one.make)) made.push(one);
   if (made.length === 0) return;
-  await revoke([request.caller], credential.lease.id, { timeoutMs: REVOKE_TIMEOUT }).catch((error: unknown) => {
+  await revoke(request.caller, credential.lease.id, { timeoutMs: REVOKE_TIMEOUT }).catch((error: unknown) => {
     // It is tried again, and told, at the end.
     if (!isQuorateError(error, 'lease-unrevoked')) throw error;
   });
@@ -162,7 +162,7 @@ export async function leaveOwnView(request: ExamineRequest, own: Probe, findings
     }
   } finally {
     another.password.wipe();
-    await revoke([request.caller], another.lease.id, { timeoutMs: REVOKE_TIMEOUT });
+    await revoke(request.caller, another.lease.id, { timeoutMs: REVOKE_TIMEOUT });
   }
 }
 

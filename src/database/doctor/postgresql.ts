@@ -190,7 +190,7 @@ export async function leaveOwnTable(request: ExamineRequest, own: Probe, finding
     }
   };
   try {
-    await revoke([request.caller], credential.lease.id, { timeoutMs: REVOKE_TIMEOUT / 3 });
+    await revoke(request.caller, credential.lease.id, { timeoutMs: REVOKE_TIMEOUT / 3 });
   } catch (error) {
     if (!isQuorateError(error, 'lease-unrevoked')) throw error;
     findings.push(fault('revocation', OWNS, FIX_OWNS));
@@ -205,7 +205,7 @@ export async function leaveOwnTable(request: ExamineRequest, own: Probe, finding
     await drop(another, 'as it logs in').catch(() => findings.push(leftBehind('table', table)));
   } finally {
     another.password.wipe();
-    await revoke([request.caller], another.lease.id, { timeoutMs: REVOKE_TIMEOUT });
+    await revoke(request.caller, another.lease.id, { timeoutMs: REVOKE_TIMEOUT });
   }
 }
 

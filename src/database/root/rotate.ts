@@ -205,7 +205,7 @@ async function finish(request: RotateRequest, outcome: Rotated['outcome'], oldWa
 async function proveServer({ caller, connection, role, signal }: RotateRequest): Promise<void> {
   const credential = await issue(caller, connection.mount, role, { signal });
   credential.password.wipe();
-  await revoke([caller], credential.lease.id, { timeoutMs: REQUEST_TIMEOUT });
+  await revoke(caller, credential.lease.id, { timeoutMs: REQUEST_TIMEOUT });
 }
 
 async function tryOld({ old, connection }: RotateRequest): Promise<'accepted' | 'refused' | 'unknown' | undefined> {
