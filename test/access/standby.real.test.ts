@@ -31,10 +31,10 @@ it('a key works at every peer as soon as the command has ended, also after an el
     expect(ended.status, ended.stderr).toBe(0);
     const body = { role_id, secret_id: await readFile(join(folder, output), 'utf8') };
     const logins = peers.map(({ address, name }) =>
-      // For a moment after an election a standby cannot pass on anything: that says nothing of the key.
+      // For a moment after an election a standby cannot forward, and fails or redirects without checking the key.
       waitUntil(`${name} reaches the leader`, async () => {
         const { status } = await ask({ address, from: HOME, path: 'auth/approle/login', body });
-        return status < 500 && status;
+        return status !== 307 && status < 500 && status;
       }),
     );
     statuses.push(...(await Promise.all(logins)));
