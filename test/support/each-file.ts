@@ -25,9 +25,17 @@ afterAll(async ({}, file) => {
   if (!hasFailed(file)) return;
   const folder = join(import.meta.dirname, '../../.setup/results/told');
   await mkdir(folder, { recursive: true });
-  await writeFile(join(folder, file.name.replaceAll('/', '-')), await askAll());
+  await writeFile(join(folder, file.name.replaceAll('/', '-')), [await askAll(), ...describeFaults(file)].join('\n'));
 });
 
 function hasFailed(task: Readonly<RunnerTask>): boolean {
   return task.result?.state === 'fail' || ('tasks' in task && task.tasks.some(hasFailed));
+}
+
+/** Vitest prints only the message of a QuorateError, such as "1 check failed". Its faults name the check. */
+function describeFaults(task: Readonly<RunnerTask>): readonly string[] {
+  const own = (task.result?.errors ?? []).flatMap(({ faults }) =>
+    faults === undefined ? [] : [`--- faults of "${task.name}"`, JSON.stringify(faults)],
+  );
+  return [...own, ...('tasks' in task ? task.tasks.flatMap(describeFaults) : [])];
 }
