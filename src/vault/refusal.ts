@@ -62,3 +62,8 @@ export function refusal(who: string, asked: string, reply: Refusal, hint?: strin
     hint: hint ?? (isStranger ? stranger : undefined),
   });
 }
+
+/** Whether no engine or auth method is mounted at the request's path. */
+export function isUnrouted({ status, errors }: Refusal): boolean {
+  return status === 404 && errors.some((line) => line.includes('no handler for route'));
+}

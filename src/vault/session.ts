@@ -6,6 +6,7 @@ import type { CallOptions, Method, Peer, Reply, Session } from './peer.ts';
 import { dataOf, readKeys } from './responses.ts';
 import type { Secret } from '../core/secret.ts';
 import { refusal } from './refusal.ts';
+import { isBuiltInPath, retryUntilMounted } from './transient.ts';
 
 /** For downloads and uploads. */
 const STREAM_TIMEOUT = 3_600_000;
@@ -29,8 +30,11 @@ export function openSession(host: SessionHost, token: Secret | undefined, namesp
   const request = async (method: Method, path: string, body?: unknown, options?: CallOptions): Promise<ServerReply> => {
     if (inner !== '') await host.proveNamespaces(options);
     const call: Call = { ...options, method, path, body, token, namespace: inner };
-    if (!isWholeListRequest(method, options)) return client.call(call);
-    return readAllPages(peer.name, path, (query) => client.call({ ...call, query: { ...call.query, ...query } }));
+    const send = (): Promise<ServerReply> =>
+      isWholeListRequest(method, options)
+        ? readAllPages(peer.name, path, (query) => client.call({ ...call, query: { ...call.query, ...query } }))
+        : client.call(call);
+    return inner !== '' && isBuiltInPath(path) ? retryUntilMounted(send, options) : send();
   };
 
   /** Sent once, and hashed by whoever asks. */

@@ -1,10 +1,14 @@
 import { retry } from '../core/retry.ts';
 import type { CallOptions, Reply } from './peer.ts';
+import { isUnrouted } from './refusal.ts';
 
 /** Covers an election and a load balancer's health checks after it. */
 const GATEWAY_TIMEOUT_MS = 15_000;
 /** Short, because a mistyped address fails in the same way. */
 export const CONNECT_TIMEOUT_MS = 2_000;
+
+/** Under a second on an idle machine. */
+const NAMESPACE_LOAD_TIMEOUT_MS = 10_000;
 
 /** Whether a load balancer, proxy or agent answered in the server's place. The server may have handled the request. */
 export const isGatewayError = ({ status, errors }: Pick<Reply, 'status' | 'errors'>): boolean =>
@@ -34,5 +38,23 @@ export function retryTransient(
     retryResult: (reply) => isGatewayError(reply) || isInterrupted(reply),
     retryError: ({ code }, elapsedMs) => code === 'server-unreachable' && elapsedMs < connectTimeoutMs,
     signal,
+  });
+}
+
+/** Whether a path is below a mount that every namespace has. */
+export const isBuiltInPath = (path: string): boolean => /^(?:sys|auth\/token|identity|cubbyhole)\//.test(path);
+
+/**
+ * Sends a request to a built-in path of a namespace. A standby knows a new namespace before it has loaded the mounts,
+ * and routes nothing in between (OpenBao 2.7.2). A request that was not routed had no effect, so writes are retried too.
+ * @returns the last reply. @throws QuorateError as `send`.
+ */
+export function retryUntilMounted<R extends Reply>(send: () => Promise<R>, options: CallOptions = {}): Promise<R> {
+  return retry(send, {
+    timeoutMs: Math.min(NAMESPACE_LOAD_TIMEOUT_MS, options.timeout ?? Infinity),
+    firstDelayMs: 50,
+    maxDelayMs: 500,
+    retryResult: isUnrouted,
+    signal: options.signal,
   });
 }

@@ -1,6 +1,7 @@
 import type { Reply, Session } from '../../vault/peer.ts';
 import { type Action, actionTitle, type Plan } from './schema.ts';
 import { FLAVOUR_NAMES } from '../../vault/flavour.ts';
+import { isUnrouted } from '../../vault/refusal.ts';
 
 /** Where an auth method or a secrets engine is enabled, read or tuned, and what is mounted there. */
 interface MountPath {
@@ -120,10 +121,6 @@ function mountAbove(before: Plan, path: string): { readonly one: Action; readonl
 
 function helpOf(session: Session, path: string): Promise<Reply> {
   return session.request('GET', path, undefined, { query: { help: '1' } });
-}
-
-function isUnrouted({ status, errors }: Reply): boolean {
-  return status === 404 && errors.some((line) => line.includes('no handler for route'));
 }
 
 /** Its help has all the same the paths that only the Enterprise edition serves (1.14.0 to 2.0.1). */

@@ -1,6 +1,6 @@
 import type { QuorateError } from '../../core/errors.ts';
 import type { Reply } from '../../vault/peer.ts';
-import { refusal } from '../../vault/refusal.ts';
+import { isUnrouted, refusal } from '../../vault/refusal.ts';
 import type { RoleRequest } from '../role-request.ts';
 
 /**
@@ -13,7 +13,6 @@ export function engineRefusal(
   reply: Reply,
   hint?: string,
 ): QuorateError {
-  const isMissing = reply.errors.some((line) => line.includes('no handler for route'));
   const missing = `No engine is mounted at ${mount}. Enable it, as docs/exec.md says, or put the mount of another one in front of the role, such as team/${mount}/${role}.`;
-  return refusal('the server', request, reply, isMissing ? missing : hint);
+  return refusal('the server', request, reply, isUnrouted(reply) ? missing : hint);
 }

@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { QuorateError } from '../../core/errors.ts';
 import { isRecord } from '../../vault/fields.ts';
 import type { CallOptions, Reply } from '../../vault/peer.ts';
-import { refusal } from '../../vault/refusal.ts';
+import { isUnrouted, refusal } from '../../vault/refusal.ts';
 import { type Members, payloadOf, readAuth, readWarnings } from '../../vault/responses.ts';
 import { serverCli } from '../../vault/server-cli.ts';
 import type { TokenSession } from '../../vault/tokens.ts';
@@ -168,10 +168,10 @@ async function assertNoToken(parent: TokenSession, path: string, reply: Reply): 
   });
 }
 
-function explainRefusal({ operation, path }: PathSpec, { status, errors }: Reply): string {
-  if (status === 403)
+function explainRefusal({ operation, path }: PathSpec, reply: Reply): string {
+  if (reply.status === 403)
     return `The login needs: path "${path}" { capabilities = ["${operation === 'read' ? 'read' : 'update'}"] }`;
-  if (errors.some((line) => line.includes('no handler for route'))) {
+  if (isUnrouted(reply)) {
     return `No engine is mounted there. ${serverCli()} secrets list shows the mounts.`;
   }
   return `Check the role's name. ${serverCli()} path-help ${path} shows the operations (--read or --write) and parameters.`;

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { parseRoster } from '../../../src/ceremony/roster/roster.ts';
 import type { Roster } from '../../../src/ceremony/roster/schema.ts';
+import { surveyPeers } from '../../../src/ceremony/survey.ts';
 import type { MadeUpCustodian } from '../../../src/rehearsal/custodians.ts';
 import { initScriptText, peersOf, prepareCeremony } from '../../support/ceremony.ts';
 import { callPeer, reseal, sharedCluster, temporaryFolder, unsealPeer } from '../../support/cluster.ts';
@@ -80,6 +81,15 @@ describe('namespaces on three peers', () => {
     const checks = await eventsOf(nested.folder ?? '');
     expect(checks.filter((one) => one.event === 'check' && !one.ok)).toMatchObject([{ code: 'nested-seals' }]);
     await callSeal(live(), 'plain/made', 'PUT', '/seal');
+  });
+
+  it('every peer answers inside a namespace that was created a moment ago', async () => {
+    for (let count = 0; count < 5; count += 1) {
+      await callSeal(live(), `new-${count}`, 'POST', '', { body: {} });
+      const { peers } = settingIn(live(), peersOf(live().cluster), `new-${count}/child`).cluster;
+      const states = (await surveyPeers(peers)).map(({ state, fault }) => fault?.message ?? state);
+      expect(states).toEqual(Array(3).fill('uninitialised'));
+    }
   });
 
   it('a stale operation on a standby outlives the sealing of its namespace: a drill finds it, and cancels it when told to', async () => {
