@@ -10,7 +10,7 @@ import { type Credential, explainRenewal, issue } from './lease.ts';
 import { overridingVariables } from './output/environment.ts';
 import { type Fields, fieldsOf, type Mapping, secretsOf, variablesOf } from './output/fields.ts';
 import type { FileKind, JobFolder } from './output/job-files.ts';
-import { buildDatabaseReceipt, describeLeft, type Receipt } from './receipt.ts';
+import { buildDatabaseReceipt, describeLateRevocation, type Receipt, toRevocation } from './receipt.ts';
 import { isRefusedByDatabase } from './refused.ts';
 import { type Place, revokeDatabaseUser } from './revoke.ts';
 import { tokenRoleFor } from './token-role.ts';
@@ -75,16 +75,9 @@ export function databaseProvider(spec: DatabaseSpec, context: ProviderContext): 
     active.secret.password.wipe();
     const receipt = buildDatabaseReceipt({ role, active, program, ended, outcome });
     if (isLast) spec.onReceipt?.(receipt);
-    const { lease, username, issued, renewals, revoked, expires, proof } = receipt;
-    const facts = { lease, username, issued, renewals, revoked, expires, proof };
-    if (receipt.proved) return { state: 'proved', facts, left: [] };
-    const failed: Revocation = { state: 'failed', facts, left: describeLeft(receipt) };
-    if (revoked !== null) return failed;
-    return active.withRecheck(failed, (later) => ({
-      state: 'proved',
-      facts: { ...facts, revoked: later, proof: { lease: 'gone', token: proof.token } },
-      left: [],
-    }));
+    const revocation = toRevocation(receipt);
+    if (receipt.revoked !== null) return revocation;
+    return active.withRecheck(revocation, (later) => describeLateRevocation(receipt, later));
   };
 
   return async (options) => {

@@ -1,6 +1,8 @@
 import { defined } from '../core/defined.ts';
 import type { JobEnd } from '../core/programs/job.ts';
 import type { ActiveLease } from '../credentials/active-lease.ts';
+import type { Revocation } from '../credentials/credential.ts';
+import type { Revoked } from '../credentials/revoke.ts';
 import type { SlotReport } from '../credentials/slot.ts';
 import { quoting } from './drivers/database.ts';
 import type { Credential } from './lease.ts';
@@ -70,6 +72,30 @@ export function buildDatabaseReceipt({ role, active, program, ended, outcome }: 
   };
 }
 
+/** Converts a receipt to the outcome that the runner reports for every provider. */
+export function toRevocation(receipt: Receipt): Revocation {
+  const { lease, username, issued, renewals, revoked, expires, proof } = receipt;
+  const facts = { lease, username, issued, renewals, revoked, expires, proof };
+  return receipt.proved
+    ? { state: 'proved', facts, left: [] }
+    : { state: 'failed', facts, left: describeLeft(receipt) };
+}
+
+/**
+ * Describes an earlier credential whose lease was revoked only at the end of the run. Its password is wiped by then,
+ * so the database's answer after the first attempt decides.
+ */
+export function describeLateRevocation(receipt: Receipt, revoked: Revoked): Revocation {
+  const { facts } = toRevocation({ ...receipt, revoked, proof: { ...receipt.proof, lease: 'gone' } });
+  const { database } = receipt.proof;
+  if (database === undefined || isProof(database)) return { state: 'proved', facts, left: [] };
+  const left = [
+    `the lease of ${receipt.username} was revoked at the end of the run, too late for the database to confirm it`,
+    `check in the database that the user ${receipt.username} and its sessions are gone`,
+  ];
+  return { state: 'failed', facts, left };
+}
+
 /** Completes the receipt of a program's last credential with the outcome of the earlier ones. */
 export function addEarlierLeases({ proved, ...receipt }: Receipt, { revocations, replaced }: SlotReport): Receipt {
   const unproved = revocations
@@ -80,7 +106,7 @@ export function addEarlierLeases({ proved, ...receipt }: Receipt, { revocations,
 }
 
 /** Describes a credential that is not proved to be gone: the cause, its expiry and the fix, a line each. */
-export function describeLeft(receipt: Receipt): readonly string[] {
+function describeLeft(receipt: Receipt): readonly string[] {
   const { username, lease, program, proof, left } = receipt;
   const ended = program.signal ?? (program.status === null ? undefined : `status ${program.status}`);
   const lines = [
