@@ -1,5 +1,5 @@
 import { resolve } from 'node:path';
-import { isQuorateError, QuorateError } from '../core/errors.ts';
+import { QuorateError, rethrowBug } from '../core/errors.ts';
 import { readBounded } from '../core/files/files.ts';
 import type { PublicKeyFacts } from '../core/openpgp/openpgp.ts';
 import type { CeremonyTools } from './tools.ts';
@@ -38,7 +38,7 @@ export async function loadScriptKeys(
       else
         fail(holder, `${pgp.file} holds another key than the script names`, 'Compare the fingerprint with its owner.');
     } catch (error) {
-      if (!isQuorateError(error) || error.code === 'bug') throw error;
+      rethrowBug(error);
       fail(holder, error.message, error.hint ?? `Ask ${holder} for a new export of the public key.`);
     }
   }

@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { QuorateError } from './errors.ts';
+import { assertFault, QuorateError } from './errors.ts';
 
 /** The source of time for retries and renewals. Tests replace it. */
 export interface Clock {
@@ -54,7 +54,7 @@ export async function retry<T>(attempt: (remainingMs: number) => Promise<T>, opt
       const result = await attempt(remaining());
       if (remaining() <= 0 || retryResult?.(result) !== true) return result;
     } catch (error) {
-      if (!(error instanceof QuorateError) || error.code === 'bug' || error.code === 'cancelled') throw error;
+      assertFault(error);
       if (retryError?.(error, clock.now() - started) !== true || remaining() <= 0) throw error;
       if (error.message !== reported) onError?.(error);
       reported = error.message;

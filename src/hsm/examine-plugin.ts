@@ -2,7 +2,7 @@ import { defined } from '../core/defined.ts';
 import { createHash, randomBytes } from 'node:crypto';
 import { dirname, join } from 'node:path';
 import { readdir, readFile, realpath } from 'node:fs/promises';
-import { QuorateError } from '../core/errors.ts';
+import { rethrowBug } from '../core/errors.ts';
 import { fault, type Finding, hasFault, ok, warning } from '../core/finding.ts';
 import { KmsPlugin } from './kms/client.ts';
 import { factsOf, may, type ServerUser } from './access.ts';
@@ -125,7 +125,7 @@ export async function tryPlugin(
       ...(ended ? [] : [warning('round trip', 'the plugin did not terminate when asked to, and was killed')]),
     ];
   } catch (error) {
-    if (!(error instanceof QuorateError) || error.code === 'bug') throw error;
+    rethrowBug(error);
     return [fault('round trip', error.message, error.hint), ...(process === undefined ? [] : logged(process))];
   } finally {
     // One that is killed leaves its folder behind.
@@ -164,7 +164,7 @@ async function tryStored(plugin: KmsPlugin, type: string, stored: StoredSeal | u
     for (const blob of stored.blobs) (await plugin.decrypt(blob)).fill(0);
     return [ok('stored keys', 'the plugin decrypts what this server has stored')];
   } catch (error) {
-    if (!(error instanceof QuorateError) || error.code === 'bug') throw error;
+    rethrowBug(error);
     return [
       fault(
         'stored keys',

@@ -1,4 +1,4 @@
-import { QuorateError } from '../core/errors.ts';
+import { assertFault } from '../core/errors.ts';
 import type { PinSource, TokenSettings } from './kms/configuration.ts';
 import { isCredential } from './kms/pin.ts';
 import type { RemoteLibrary } from './pkcs11/remote.ts';
@@ -58,7 +58,7 @@ export async function examineToken(
       library.close();
     }
   } catch (error) {
-    if (!(error instanceof QuorateError) || error.code === 'bug' || error.code === 'cancelled') throw error;
+    assertFault(error);
     const { user } = tools;
     const as = user === undefined ? '' : `for ${user.name}: `;
     // A library shows no tokens to somebody who may not open their files or devices, or does not start.

@@ -1,4 +1,4 @@
-import { isQuorateError, QuorateError } from '../core/errors.ts';
+import { assertFault, isQuorateError, QuorateError, rethrowBug } from '../core/errors.ts';
 import type { Secret } from '../core/secret.ts';
 import type { SnapshotPiece } from '../vault/raft-snapshot.ts';
 import type { SealSettings, TokenSettings } from './kms/configuration.ts';
@@ -106,7 +106,7 @@ async function unlessAway<T>(work: Promise<T>): Promise<T | undefined> {
   try {
     return await work;
   } catch (error) {
-    if (!isQuorateError(error) || error.code === 'bug' || error.code === 'cancelled') throw error;
+    assertFault(error);
     return undefined;
   }
 }
@@ -115,7 +115,7 @@ function pinOf(settings: TokenSettings, tools: SealTools): Secret | undefined {
   try {
     return readSealPin(settings, tools);
   } catch (error) {
-    if (!isQuorateError(error) || error.code === 'bug') throw error;
+    rethrowBug(error);
     return undefined;
   }
 }

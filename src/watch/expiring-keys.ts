@@ -1,6 +1,6 @@
 import * as v from 'valibot';
 import { defined } from '../core/defined.ts';
-import { isQuorateError, type QuorateError } from '../core/errors.ts';
+import { type QuorateError, rethrowBug } from '../core/errors.ts';
 import type { AuditEntry } from '../vault/audit-entry.ts';
 import type { Finding } from './finding.ts';
 import type { Beside } from './follow/follow.ts';
@@ -81,7 +81,7 @@ export class ExpiringKeys implements Rule {
     try {
       keys = await this.#look();
     } catch (error) {
-      if (!isQuorateError(error) || error.code === 'bug') throw error;
+      rethrowBug(error);
       this.#due = now + SOON;
       if (!isAway(error))
         watcher.report({ ...UNSEEN, subject: 'login', what: `no API key is seen: ${error.message}`, at: now });

@@ -1,4 +1,4 @@
-import { isQuorateError } from '../core/errors.ts';
+import { rethrowBug } from '../core/errors.ts';
 import type { PeerSurvey } from '../ceremony/survey.ts';
 import type { Beside } from './follow/follow.ts';
 import { rekeyEntry } from './server-log.ts';
@@ -58,7 +58,7 @@ export class Rekeys {
       return started === true && typeof nonce === 'string' ? nonce : undefined;
     } catch (error) {
       // Sealed or away: others tell of that.
-      if (!isQuorateError(error) || error.code === 'bug') throw error;
+      rethrowBug(error);
       return undefined;
     } finally {
       session.close();

@@ -1,4 +1,4 @@
-import { isQuorateError } from '../../core/errors.ts';
+import { rethrowBug } from '../../core/errors.ts';
 import { fault, type Finding, ok } from '../../core/finding.ts';
 import type { RunProgram } from '../../core/programs/run.ts';
 import type { Flavour } from '../../vault/flavour.ts';
@@ -35,7 +35,7 @@ export async function attempt(about: string, look: () => Promise<readonly Findin
   try {
     return await look();
   } catch (error) {
-    if (!isQuorateError(error) || error.code === 'bug') throw error;
+    rethrowBug(error);
     return [fault(about, error.message, error.hint)];
   }
 }

@@ -1,5 +1,5 @@
 import { defined } from '../../core/defined.ts';
-import { isQuorateError, QuorateError } from '../../core/errors.ts';
+import { isQuorateError, QuorateError, rethrowBug } from '../../core/errors.ts';
 import type { Purpose } from '../../vault/flavour.ts';
 import type { Peer, Session } from '../../vault/peer.ts';
 import { refusal } from '../../vault/refusal.ts';
@@ -98,7 +98,7 @@ export async function cancelOperation(
   // Later releases of HashiCorp Vault want the nonce with it; the others do not look.
   const options = defined({ timeout });
   const reply = await session.request('DELETE', path, { nonce }, options).catch((error: unknown) => {
-    if (!isQuorateError(error) || error.code === 'bug') throw error;
+    rethrowBug(error);
     return undefined;
   });
   const after = await lookAt(session, path, timeout);

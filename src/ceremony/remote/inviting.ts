@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { defined } from '../../core/defined.ts';
-import { isQuorateError, QuorateError } from '../../core/errors.ts';
+import { isQuorateError, QuorateError, rethrowBug } from '../../core/errors.ts';
 import { readText } from '../../core/files/files.ts';
 import type { Run } from '../kind.ts';
 import { clusterLeader } from '../leadership.ts';
@@ -113,7 +113,7 @@ export function wantsTickets({ give, namespace }: Pick<HandedOut, 'give' | 'name
 /** Says in the record that there are tickets, should they have been issued after the invitation. Never throws for a server's fault. */
 export async function noteTickets(run: Run, invitation: Invitation): Promise<void> {
   await bindTickets(run, invitation).catch((error: unknown) => {
-    if (!isQuorateError(error) || error.code === 'bug') throw error;
+    rethrowBug(error);
   });
 }
 

@@ -3,7 +3,7 @@ import type { EndedKey } from '../idempotency.ts';
 import { revoke } from '../lease.ts';
 import { lookUpLease } from '../../credentials/lease.ts';
 import type { RevokeLimits } from '../../credentials/revoke.ts';
-import { isQuorateError, QuorateError } from '../../core/errors.ts';
+import { QuorateError, rethrowBug } from '../../core/errors.ts';
 import { tableLines } from '../../core/layout.ts';
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { defineCommand, type OptionValues } from '../../cli/command.ts';
@@ -106,7 +106,7 @@ async function isUnknownLease(caller: Caller, id: string, timeout: number): Prom
   try {
     return (await lookUpLease(caller, id, { timeout })) === undefined;
   } catch (error) {
-    if (!isQuorateError(error) || error.code === 'bug') throw error;
+    rethrowBug(error);
     return false;
   }
 }

@@ -1,6 +1,6 @@
 import { join, resolve } from 'node:path';
 import type { Context } from '../../cli/context.ts';
-import { EXIT, type Exit, isQuorateError, QuorateError } from '../../core/errors.ts';
+import { EXIT, type Exit, QuorateError, rethrowBug } from '../../core/errors.ts';
 import { readText } from '../../core/files/files.ts';
 import { type ServerUser, userOf } from '../access.ts';
 import { checkConfig, overridingVariables, OWN_PLUGIN, type SealFound, settingsOf } from '../check-config.ts';
@@ -142,7 +142,7 @@ async function storedUnder(
   try {
     return await readStoredSeal(folder);
   } catch (error) {
-    if (!isQuorateError(error) || error.code === 'bug') throw error;
+    rethrowBug(error);
     findings.push(
       warning('storage', `not known whether the seal opens what the server has stored: ${error.message}`, error.hint),
     );

@@ -1,5 +1,5 @@
 import type { Handle, PKCS11 } from 'pkcs11js';
-import { isQuorateError, QuorateError } from '../../core/errors.ts';
+import { isQuorateError, QuorateError, rethrowBug } from '../../core/errors.ts';
 import type { Secret } from '../../core/secret.ts';
 import { loadPkcs11js, type Pkcs11js } from './addon.ts';
 import { answerOf, calling, failureOf } from './failure.ts';
@@ -112,7 +112,7 @@ export class Pkcs11Library {
       try {
         tokens.push(readToken(this.#module, slot));
       } catch (error) {
-        if (!isQuorateError(error) || error.code === 'bug') throw error;
+        rethrowBug(error);
         if (error.code === 'hsm-token-missing') continue;
         broken.push({ slot: ulongOf(slot), code: error.code, message: error.message });
       }

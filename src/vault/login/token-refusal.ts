@@ -1,4 +1,4 @@
-import { isQuorateError, QuorateError } from '../../core/errors.ts';
+import { assertFault, QuorateError } from '../../core/errors.ts';
 import type { CallOptions, Peer } from '../peer.ts';
 import { type Claims, readClaims } from './claims.ts';
 import type { Understand } from './outcome.ts';
@@ -99,7 +99,7 @@ async function skewOf({ peer, options }: TokenLogin): Promise<number | undefined
     const { serverTime, localTime } = await peer.health(options);
     return serverTime === undefined ? undefined : serverTime - localTime;
   } catch (error) {
-    if (!isQuorateError(error) || error.code === 'bug' || error.code === 'cancelled') throw error;
+    assertFault(error);
     return undefined;
   }
 }

@@ -1,4 +1,4 @@
-import { isQuorateError } from '../../core/errors.ts';
+import { assertFault } from '../../core/errors.ts';
 import { recordSetup } from '../../ceremony/record/audit/setups.ts';
 import type { Context } from '../../cli/context.ts';
 import type { Session } from '../../vault/peer.ts';
@@ -27,7 +27,7 @@ export async function announceSetup(
       warn('this login may not use sys/audit and sys/audit-hash/*');
     }
   } catch (error) {
-    if (!isQuorateError(error) || error.code === 'bug' || error.code === 'cancelled') throw error;
+    assertFault(error);
     warn(error.message);
   }
 }

@@ -1,5 +1,5 @@
 import { resolve } from 'node:path';
-import { EXIT, isQuorateError, QuorateError } from '../../../core/errors.ts';
+import { EXIT, QuorateError, rethrowBug } from '../../../core/errors.ts';
 import { readBounded } from '../../../core/files/files.ts';
 import type { OpenPgp, PublicKeyFacts } from '../../../core/openpgp/openpgp.ts';
 import type { Paint } from '../../../cli/terminal/terminal.ts';
@@ -29,7 +29,7 @@ async function checkKeys(
         });
       verdicts.push({ file: name, usable: true, ...facts });
     } catch (error) {
-      if (!isQuorateError(error) || error.code === 'bug') throw error;
+      rethrowBug(error);
       verdicts.push({ file: name, usable: false, error });
     }
   }

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { defined } from '../../../core/defined.ts';
-import { isQuorateError, QuorateError } from '../../../core/errors.ts';
+import { QuorateError, rethrowBug } from '../../../core/errors.ts';
 import type { Peer } from '../../../vault/peer.ts';
 import { serverCli } from '../../../vault/server-cli.ts';
 import type { Given } from '../../asking.ts';
@@ -172,7 +172,7 @@ async function stepDown(run: Run, seals: Seals): Promise<void> {
     await assertSpare(run, peer);
     const reply = await session.request('POST', 'sys/step-down', {}).catch((error: unknown) => {
       // What came of it is seen below.
-      if (!isQuorateError(error) || error.code === 'bug') throw error;
+      rethrowBug(error);
       return undefined;
     });
     await run.record({

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { defined } from '../../../core/defined.ts';
-import { isQuorateError } from '../../../core/errors.ts';
+import { rethrowBug } from '../../../core/errors.ts';
 import { looksSecret } from '../../../core/secret-shapes.ts';
 import type { CallOptions, Session } from '../../../vault/peer.ts';
 import { type EventOf, type RecordEvent, type RecordLine, takesHash } from '../events.ts';
@@ -96,7 +96,7 @@ async function askInTime<T>(
       session = await open();
       return await ask(session);
     } catch (error) {
-      if (!isQuorateError(error) || error.code === 'bug') throw error;
+      rethrowBug(error);
       if (error.code === 'denied') return { hashes: {}, missing: 'denied' };
       return { hashes: {}, missing: error.code === 'token-missing' ? 'no login' : 'no answer' };
     } finally {

@@ -1,4 +1,4 @@
-import { isQuorateError, QuorateError } from '../../../core/errors.ts';
+import { QuorateError, rethrowBug } from '../../../core/errors.ts';
 import type { Peer, SealStatus, Session } from '../../../vault/peer.ts';
 import { withActive } from '../../leadership.ts';
 import type { Answer, Made, QuorumOperation } from '../../quorum/operation.ts';
@@ -132,7 +132,7 @@ async function unsealOne(peer: Peer, share: Share): Promise<Said> {
   try {
     seal = await peer.sealStatus();
   } catch (error) {
-    if (!isQuorateError(error) || error.code === 'bug') throw error;
+    rethrowBug(error);
     return { ...refused, why: shortened(error.message) };
   }
   if (!seal.sealed) return { ...refused, why: OPEN };

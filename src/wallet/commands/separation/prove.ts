@@ -5,7 +5,7 @@ import { existsSync } from 'node:fs';
 import type { ReadExport } from './page.ts';
 import type { ClusterConfig, Config } from '../../../config/config.ts';
 import type { Context } from '../../../cli/context.ts';
-import { isQuorateError, QuorateError } from '../../../core/errors.ts';
+import { assertFault, QuorateError } from '../../../core/errors.ts';
 import { defineCommand } from '../../../cli/command.ts';
 import { readBounded } from '../../../core/files/files.ts';
 import { durationOption } from '../../../core/duration.ts';
@@ -149,7 +149,7 @@ async function ask(
   try {
     return await askSecondEngine(context, exports, questions);
   } catch (error) {
-    if (!isQuorateError(error) || error.code === 'bug' || error.code === 'cancelled') throw error;
+    assertFault(error);
     return { why: error.message };
   }
 }
