@@ -16,3 +16,7 @@ export function engineRefusal(
   const missing = `No engine is mounted at ${mount}. Enable it, as docs/exec.md says, or put the mount of another one in front of the role, such as team/${mount}/${role}.`;
   return refusal('the server', request, reply, isUnrouted(reply) ? missing : hint);
 }
+
+/** Returns the hint that names the policy rule for a request. */
+export const capabilityHint = (path: string, capability: 'read' | 'update'): string =>
+  `The login needs: path "${path}" { capabilities = ["${capability}"] }`;

@@ -11,7 +11,7 @@ import { type Lease, requestLease } from '../lease.ts';
 import { leaseIssuer } from '../lease-issuer.ts';
 import type { ProviderContext } from '../provider-context.ts';
 import { readSetting, readVariableSetting, type RoleRequest } from '../role-request.ts';
-import { engineRefusal } from './engine-refusal.ts';
+import { capabilityHint, engineRefusal } from './engine-refusal.ts';
 
 interface ServiceAccount {
   /** `NAMESPACE/NAME`. */
@@ -119,7 +119,7 @@ async function requestAccount(session: Asker, spec: RoleRequest, options: CallOp
     const hint = lacksNamespace
       ? `Name it: --kubernetes ${role},namespace=apps`
       : reply.status === 403
-        ? `The login needs: path "${path}" { capabilities = ["update"] }`
+        ? capabilityHint(path, 'update')
         : `Check that the role allows this: ${serverCli()} read ${mount}/roles/${role}`;
     throw engineRefusal(spec, `POST ${path}`, reply, hint);
   }

@@ -11,6 +11,7 @@ import type { Asker } from '../../vault/versioned.ts';
 import { NO_EXPIRY, NOTHING_TO_REVOKE, type Provider } from '../credential.ts';
 import type { ProviderContext } from '../provider-context.ts';
 import type { Selector, Template } from '../selector.ts';
+import { capabilityHint } from './engine-refusal.ts';
 import { createDelivery, readFields, type SecretFields, type Selection, selectFields } from './fields.ts';
 
 export interface KvSpec {
@@ -93,7 +94,7 @@ class KvReader {
         hint: `Check whether it was deleted: ${serverCli()} kv get ${flag}${path}`,
       });
     }
-    const hint = reply.status === 403 ? `The login needs: path "${apiPath}" { capabilities = ["read"] }` : undefined;
+    const hint = reply.status === 403 ? capabilityHint(apiPath, 'read') : undefined;
     throw refusal('the server', `reading ${path}`, reply, hint);
   }
 

@@ -15,6 +15,7 @@ import { leaseIssuer } from '../lease-issuer.ts';
 import type { ProviderContext } from '../provider-context.ts';
 import { describeRevocation } from '../revoke.ts';
 import type { Selector } from '../selector.ts';
+import { capabilityHint } from './engine-refusal.ts';
 import { createDelivery, readFields, type Selection, selectFields } from './fields.ts';
 
 /** One request to any path, and the fields that the program gets from its reply. */
@@ -169,8 +170,7 @@ async function assertNoToken(parent: TokenSession, path: string, reply: Reply): 
 }
 
 function explainRefusal({ operation, path }: PathSpec, reply: Reply): string {
-  if (reply.status === 403)
-    return `The login needs: path "${path}" { capabilities = ["${operation === 'read' ? 'read' : 'update'}"] }`;
+  if (reply.status === 403) return capabilityHint(path, operation === 'read' ? 'read' : 'update');
   if (isUnrouted(reply)) {
     return `No engine is mounted there. ${serverCli()} secrets list shows the mounts.`;
   }

@@ -9,7 +9,7 @@ import type { Asker } from '../../vault/versioned.ts';
 import type { Revocation } from '../credential.ts';
 import { describeRevocation, revokeAndVerify, type RevokedFact } from '../revoke.ts';
 import { readSetting, type RoleRequest } from '../role-request.ts';
-import { engineRefusal } from './engine-refusal.ts';
+import { capabilityHint, engineRefusal } from './engine-refusal.ts';
 
 /** PEM texts, in the form that an idempotency key stores. */
 export type CertificateTexts = Readonly<Record<'certificate' | 'chain' | 'key', string>>;
@@ -64,7 +64,7 @@ export async function issueCertificate(
     const says = (text: string): boolean => reply.errors.some((line) => line.includes(text));
     const hint = says("notBefore before signer's notBefore")
       ? "The role backdates certificates (not_before_duration, 30 s by default) to before its CA's own start. Retry when the CA is older than that."
-      : `The login needs: path "${path}" { capabilities = ["update"] }. Check that the role allows these names and this ttl.`;
+      : `${capabilityHint(path, 'update')}. Check that the role allows these names and this ttl.`;
     throw engineRefusal(spec, `POST ${path}`, reply, says('common_name') ? commonNameHint(spec) : hint);
   }
   for (const warning of readWarnings(reply)) warn?.(`${path}: ${warning}`);

@@ -5,7 +5,7 @@ import type { CallOptions } from '../../vault/peer.ts';
 import { payloadOf } from '../../vault/responses.ts';
 import type { Asker } from '../../vault/versioned.ts';
 import { readSetting, type RoleRequest } from '../role-request.ts';
-import { engineRefusal } from './engine-refusal.ts';
+import { capabilityHint, engineRefusal } from './engine-refusal.ts';
 import { generateSshKey, SSH_KEY_TYPES } from './ssh-key.ts';
 import type { Validity } from './validity.ts';
 
@@ -45,7 +45,7 @@ export async function signNewKey(session: Asker, spec: RoleRequest, options: Cal
     if (reply.status === 200) throw new QuorateError('server-response', `${path} answered without a certificate`);
     const hint = reply.errors.some((line) => /key of type|public_key failed/.test(line))
       ? `Use a key type that the role allows: --ssh ${spec.role},key-type=${type === 'ecdsa' ? 'ed25519' : 'ecdsa'}`
-      : `The login needs: path "${path}" { capabilities = ["update"] }. Check that the role allows these principals and this ttl.`;
+      : `${capabilityHint(path, 'update')}. Check that the role allows these principals and this ttl.`;
     throw engineRefusal(spec, `POST ${path}`, reply, hint);
   } catch (error) {
     privateKey.wipe();

@@ -7,6 +7,7 @@ import { isTokenSubstituted, renewSelf, requestSelf, revokeSelf, type TokenSessi
 import { discardIssuedToken, tokenSubstituted } from '../child-token.ts';
 import type { Revocation } from '../credential.ts';
 import { describeRevocation, revokeAndVerify, type RevokedFact } from '../revoke.ts';
+import { capabilityHint } from './engine-refusal.ts';
 
 /** A token that can use one transit key. */
 export interface KeyToken {
@@ -95,7 +96,7 @@ function explainRefusal({ errors }: Reply, path: string): string {
   if (errors.some((line) => /batch token|restricted use token/i.test(line))) {
     return 'Use an auth role that issues service tokens without a use limit: only these can create tokens.';
   }
-  return `The login needs: path "${path}" { capabilities = ["update"] }`;
+  return capabilityHint(path, 'update');
 }
 
 /** Revokes the token, verifies that, and wipes it. Throws only bugs. */
