@@ -120,9 +120,16 @@ export const PEER_FILES = {
 } as const;
 
 /**
+ * Promotes a peer to a voter seconds after it joined. A single peer keeps the default intervals, because each run of
+ * autopilot can deadlock Vault's restore of a snapshot (docs/server-behaviour.md, L13).
+ */
+const FAST_AUTOPILOT = `  autopilot_reconcile_interval = "200ms"
+  autopilot_update_interval = "100ms"
+`;
+
+/**
  * The configuration of one peer. Paths are relative to the peer's folder, so that the audit stanza is the same text on
  * all peers: OpenBao's standbys refuse to serve when theirs differs from the active node's (observed on 2.7.2).
- * The autopilot settings make a peer a voter seconds after it joined (`autopilot_*` in the raft stanza: both servers).
  */
 function serverConfig(own: PeerPlace, all: readonly PeerPlace[], options: ServerConfigOptions): string {
   const others = all.filter((peer) => peer.name !== own.name);
@@ -143,9 +150,7 @@ storage "raft" {
   path = "${PEER_FILES.data}"
   node_id = "${own.name}"
   performance_multiplier = "1"
-  autopilot_reconcile_interval = "200ms"
-  autopilot_update_interval = "100ms"
-${options.joining.includes(own.name) ? others.map(retryJoin).join('') : ''}}
+${others.length > 0 ? FAST_AUTOPILOT : ''}${options.joining.includes(own.name) ? others.map(retryJoin).join('') : ''}}
 ${options.audit && options.flavour === 'openbao' ? audit() : ''}
 ${options.seal}
 ${options.extra}

@@ -1,5 +1,6 @@
-import { mkdir, rename } from 'node:fs/promises';
+import { mkdir, readFile, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { PEER_FILES } from '../../src/rehearsal/layout.ts';
 import { callPeer, leaderIndex, type LiveCluster, temporaryFolder } from './cluster.ts';
 import { at } from './http.ts';
 import { waitUntil } from './wait.ts';
@@ -22,6 +23,12 @@ export async function writeValue(live: LiveCluster, word: string): Promise<void>
   });
 }
 
+/** The short intervals of a test cluster make the deadlock of Vault's restore 20 times as likely (L13). */
+async function useDefaultAutopilot(peerFolder: string): Promise<void> {
+  const config = join(peerFolder, PEER_FILES.config);
+  await writeFile(config, (await readFile(config, 'utf8')).replaceAll(/^ *autopilot_.*\n/gm, ''));
+}
+
 /** What the people do who run the servers. */
 export const handsOn =
   ({ cluster }: LiveCluster, before?: (say: string) => Promise<void>) =>
@@ -37,6 +44,7 @@ export const handsOn =
     } else if (say.startsWith('Start the server of peer-1,')) {
       if (cluster.peers[0]?.pid !== undefined) await cluster.kill(0);
       await cluster.wipe(0);
+      await useDefaultAutopilot(cluster.peers[0]?.folder ?? '');
       await cluster.start(0);
     } else if (say.startsWith('Restart the server of peer-1,')) {
       await cluster.restart(0);

@@ -56,9 +56,9 @@ describe('recover of a cluster that opens itself', () => {
     return { rotation, error };
   };
 
-  const recovers = async (rotation: RotationCeremony): Promise<void> => {
+  const recovers = async (rotation: RotationCeremony, people: RotationTest['people'] = {}): Promise<void> => {
     const script = { ceremony: 'recover', record: rotation.folder };
-    const ceremony = await prepareRotation({ live, roster, script, onAct: handsOn(live) });
+    const ceremony = await prepareRotation({ live, roster, script, people, onAct: handsOn(live) });
     const { folder } = await ceremony.start();
     expect(await faultsOf(folder)).toEqual([]);
     expect(await valueOf(live)).toBe('before');
@@ -76,6 +76,30 @@ describe('recover of a cluster that opens itself', () => {
     // What the hint has people look for.
     expect(await readFile(live.cluster.peers[0]?.logFile ?? '', 'utf8')).toContain('invalid key');
     await recovers(rotation);
+  });
+
+  it('completes after a server that hangs in the restore is killed as advised (L13)', async () => {
+    const { cluster } = live;
+    const { rotation } = await tear(
+      { path: `${PATHS.rotateRoot}/update`, skip: 1, left: ['core/keyring', ROOT_KEY] },
+      { script: { ceremony: 'rotate-root-key', seal: 'auto' } },
+    );
+    let hasHung = false;
+    const restarts: Promise<void>[] = [];
+    await recovers(rotation, {
+      async progress(title, work) {
+        if (title.includes('has applied the snapshot') && !hasHung) {
+          hasHung = true;
+          // The deadlock cannot be caused at will. A stopped process accepts connections and is as silent.
+          await cluster.kill(0, 'SIGSTOP');
+        }
+        return work(() => undefined);
+      },
+      say(line) {
+        if (line.includes('SIGKILL')) restarts.push(cluster.kill(0).then(() => cluster.start(0)));
+      },
+    });
+    expect(await Promise.all(restarts)).toHaveLength(1);
   });
 
   it('brings the old recovery shares back where neither these nor the new ones are live', async () => {

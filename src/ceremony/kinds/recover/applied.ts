@@ -23,13 +23,13 @@ const OPENS_WITHIN = 60_000;
  * @throws QuorateError `not-ready` when it stays sealed though it should open itself, or has lost its data.
  */
 export async function appliesSnapshot(
-  run: Pick<Run, 'signal'>,
+  run: Pick<Run, 'signal' | 'people'>,
   peer: Peer,
   held: NonNullable<Throwaway['held']>,
-  update: (text: string) => void,
 ): Promise<boolean> {
   let since = Date.now();
   let before: string | undefined;
+  let isSilenceReported = false;
   for (;;) {
     const seal = await sealOf(peer, { signal: run.signal, timeout: LOOK_TIMEOUT });
     const state = stateOf(seal, held.clusterId);
@@ -43,8 +43,9 @@ export async function appliesSnapshot(
       });
     }
     if (state === 'throwaway' && lasted > BEGINS_WITHIN) return false;
-    if (state === 'silent' && lasted > SILENT) {
-      update(`${peer.name} is still busy with the snapshot. Where it was stopped, start it again with the same data`);
+    if (state === 'silent' && lasted > SILENT && !isSilenceReported) {
+      isSilenceReported = true;
+      run.people.say(describeSilence(peer));
     }
     if (state === 'sealed' && seal !== undefined) {
       if (held.shares.length === 0) {
@@ -59,6 +60,15 @@ export async function appliesSnapshot(
     }
     await sleep(POLL, undefined, { signal: run.signal });
   }
+}
+
+/** A deadlocked Vault cannot be told from a busy one by its API (docs/server-behaviour.md, L13). */
+function describeSilence({ name }: Peer): string {
+  return (
+    `${name} is not responding. A large snapshot takes time, so check its log. If the last step there is ` +
+    '"stopping raft active node", the server is deadlocked: stop it with SIGKILL. If it is not running, start it ' +
+    'with the same data folder. quorate then restores the snapshot again.'
+  );
 }
 
 type State = 'silent' | 'empty' | 'sealed' | 'changing' | 'throwaway' | 'another cluster';

@@ -145,7 +145,7 @@ export function restoreStep(script: RecoverScript, throwaway: Throwaway): Step {
         for (let tries = 1; ; tries += 1) {
           await send(run, peer, rotation, held);
           const title = `waiting until ${peer.name} has applied the snapshot: do not restart it yet`;
-          if (await run.people.progress(title, (update) => appliesSnapshot(run, peer, held, update))) break;
+          if (await run.people.progress(title, () => appliesSnapshot(run, peer, held))) break;
           const finding = `${peer.name} took the snapshot, and did not apply it: it was restarted too early, or its log says why`;
           await note(run, finding);
           if (tries === TRIES) {
