@@ -10,6 +10,7 @@ import { loadConfig } from '../../src/config/config.ts';
 import { loadScript } from '../../src/ceremony/load.ts';
 import type { Command, OptionSpec, Entry } from '../../src/cli/command.ts';
 import { ERROR_CODES } from '../../src/core/errors.ts';
+import { entryOf } from './commands.ts';
 import { type Example, examples, PAGES, proseOf } from './manual.ts';
 import { readTracked, ROOT, trackedFiles } from './source-tree.ts';
 
@@ -49,16 +50,6 @@ async function fault(words: readonly string[]): Promise<string | undefined> {
   if (entry?.load === undefined || rest === undefined) return `no command ${first} ${second}`;
   const { command } = await entry.load();
   return wrongArguments(command, rest);
-}
-
-/** What the first words name, as deep as the groups go, and the words after them. */
-function entryOf(
-  [first = '', ...rest]: readonly string[],
-  table: Readonly<Record<string, Entry>> = COMMANDS,
-): { readonly entry: Entry; readonly rest: readonly string[] } | undefined {
-  const entry = Object.hasOwn(table, first) ? table[first] : undefined;
-  if (entry?.commands === undefined || rest.length === 0) return entry && { entry, rest };
-  return entryOf(rest, entry.commands);
 }
 
 /** By its whole name, every command that does something. */

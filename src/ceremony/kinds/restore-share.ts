@@ -168,7 +168,7 @@ function readBackStep(script: RestoreShareScript): Step {
       const { wallet, node } = script;
       run.people.say(
         script['go-back']
-          ? `  Next, every other node goes back to epoch ${epoch} too, with quorate shares revert or restore --go-back. ` +
+          ? `  Next, every other node goes back to epoch ${epoch} too, with quorate shares revert or quorate shares restore --go-back. ` +
               `Then run quorate shares refresh ${wallet} on all nodes and as an operator.`
           : `  Next, start ${node}, sign a test message, and refresh the shares with the MPC program.`,
       );

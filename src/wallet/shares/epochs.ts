@@ -256,7 +256,7 @@ export function commitOf(wallet: Wallet, view: EpochView): v.InferOutput<typeof 
     if (found === undefined) return undefined;
     if (found.header.from !== first.found.header.from) {
       const hint =
-        'Nothing was committed. Run quorate shares revert or restore --go-back with the same epoch on every node.';
+        'Nothing was committed. Run quorate shares revert or quorate shares restore --go-back with the same epoch on every node.';
       throw conflict(wallet, view.epoch, `${node} and ${first.node} did not go back to the same epoch`, hint);
     }
     if (describeSet(found.header) !== describeSet(first.found.header) || found.header.threshold !== wallet.threshold) {
