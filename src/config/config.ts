@@ -26,7 +26,9 @@ const peer = v.strictObject({
   'pin': v.optional(
     v.pipe(v.string(), v.regex(/^sha256:[0-9a-f]{64}$/, 'sha256: and 64 lower-case hexadecimal digits')),
   ),
-  'server-name': v.optional(name),
+  'server-name': v.optional(
+    v.pipe(v.string(), v.regex(/^[A-Za-z0-9][A-Za-z0-9._-]{0,252}$/, 'up to 253 letters, digits, dots, dashes')),
+  ),
 });
 
 const cluster = v.strictObject({

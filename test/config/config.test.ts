@@ -1,0 +1,21 @@
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { loadConfig } from '../../src/config/config.ts';
+import { renderYaml } from '../../src/core/documents/document.ts';
+import { temporaryFolder } from '../support/cluster.ts';
+import { codeOf } from '../support/errors.ts';
+
+async function loadWithServerName(name: string): ReturnType<typeof loadConfig> {
+  const file = join(await temporaryFolder(), 'quorate.yaml');
+  const peers = [{ 'name': 'vault-0', 'address': 'https://127.0.0.1:8200', 'server-name': name }];
+  await writeFile(file, renderYaml({ clusters: { prod: { peers } } }));
+  return loadConfig(file);
+}
+
+it('takes a server name as long as DNS allows', async () => {
+  const longest = `${'vault-internal.'.repeat(16)}cluster.local`;
+  expect(longest).toHaveLength(253);
+  expect((await loadWithServerName(longest)).clusters['prod']?.peers[0]?.['server-name']).toBe(longest);
+  expect(await codeOf(loadWithServerName(`a${longest}`))).toBe('document-invalid');
+});
