@@ -1,6 +1,6 @@
 import { QuorateError } from '../../core/errors.ts';
 import type { Answer } from './ask-peer.ts';
-import { hostOf, type Node, plainName } from './nodes.ts';
+import { nameByAddress, type Node } from './nodes.ts';
 
 /** How to reach one peer, as quorate.yaml says it. */
 export interface Place {
@@ -123,9 +123,8 @@ function byElimination(open: readonly Node[], unclear: readonly Usable[], settle
     return [];
   }
   const names = new Set([...settled.values()].map(({ name }) => name));
-  const named = unclear.map(({ place }, index) => {
-    const host = plainName(hostOf(place.address));
-    const name = host === '' || names.has(host) ? `peer-${names.size + index + 1}` : host;
+  const named = unclear.map(({ place }) => {
+    const name = nameByAddress(place.address, names);
     names.add(name);
     return { name, ...place };
   });

@@ -70,12 +70,30 @@ const isMadeUp = (id: string): boolean => /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f
 /** With names as quorate.yaml takes them, each once, and in their order: the servers list who joined first. */
 function withOwnNames(nodes: readonly Node[]): readonly Node[] {
   const plain = nodes.map(({ name }) => plainName(name));
+  const isOwn = (name: string): boolean => name !== '' && plain.filter((one) => one === name).length === 1;
+  const taken = new Set(plain.filter(isOwn));
   const named = nodes.map((node, index) => {
-    const name = plain[index] ?? '';
-    const alone = name !== '' && plain.filter((one) => one === name).length === 1;
-    return { ...node, name: alone ? name : `peer-${index + 1}` };
+    const own = plain[index] ?? '';
+    const name = isOwn(own) ? own : nameByAddress(node.clusterAddress, taken);
+    taken.add(name);
+    return { ...node, name };
   });
   return named.sort((one, other) => one.name.localeCompare(other.name, 'en', { numeric: true }));
+}
+
+/**
+ * Names a server that has no usable name, so that an operator can find it: by its host, with the port where the host is
+ * this machine (a tunnel) or is taken.
+ */
+export function nameByAddress(address: string, taken: ReadonlySet<string>): string {
+  const host = hostOf(address);
+  const isLoopback = /^(?:localhost|127\.[\d.]+|::1)$/.test(host);
+  const names = [...(isLoopback ? [] : [host]), bare(address)].map(plainName);
+  let name = names.find((one) => one !== '' && !taken.has(one));
+  for (let number = taken.size + 1; name === undefined; number += 1) {
+    if (!taken.has(`peer-${number}`)) name = `peer-${number}`;
+  }
+  return name;
 }
 
 /** Text as the name of a peer or cluster in quorate.yaml; empty where nothing is left. */

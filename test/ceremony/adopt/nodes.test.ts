@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { joinNodes } from '../../../src/ceremony/adopt/nodes.ts';
+import { joinNodes, nameByAddress } from '../../../src/ceremony/adopt/nodes.ts';
 
 const ha = (host: string, port: number, active = false) => ({
   host,
@@ -26,6 +26,16 @@ it('joins what the cluster tells clients with the list of its members, also of t
 
 it('gives every peer a name of its own', () => {
   const { nodes, complete } = joinNodes([ha('vm', 8200, true), ha('vm', 8210), ha('Zoë', 8200)], []);
-  expect(nodes.map(({ name }) => name)).toEqual(['peer-1', 'peer-2', 'Zo-']);
+  expect(nodes.map(({ name }) => name)).toEqual(['vm', 'vm-8211', 'Zo-']);
   expect(complete).toBe(false);
+});
+
+it.each([
+  ['https://vault-2.example:8200', 'vault-2.example'],
+  ['https://vault-1.example:8210', 'vault-1.example-8210'],
+  ['https://localhost:18200', 'localhost-18200'],
+  ['http://127.0.0.1:18201', '127.0.0.1-18201'],
+  ['https://vault-1.example', 'peer-2'],
+])('names the server at %s so that an operator can find it', (address, name) => {
+  expect(nameByAddress(address, new Set(['vault-1.example']))).toBe(name);
 });

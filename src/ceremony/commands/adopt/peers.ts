@@ -1,7 +1,7 @@
 import { defined } from '../../../core/defined.ts';
 import { type Answer, askPeer } from '../../adopt/ask-peer.ts';
 import { likelyAddress, type Located, locate, type Lost, type Place } from '../../adopt/locate.ts';
-import { hostOf, plainName, readNodes } from '../../adopt/nodes.ts';
+import { hostOf, nameByAddress, plainName, readNodes } from '../../adopt/nodes.ts';
 import type { Context } from '../../../cli/context.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import type { Administrator, Subject } from './subject.ts';
@@ -136,9 +136,8 @@ async function askForMore({ prompts, output }: Context, known: readonly Located[
   for (;;) {
     const place = await askUntil(prompts, ask, output, 'Address of another peer (- for no more)', '-');
     if (place === undefined) return found;
-    const host = plainName(hostOf(place.address));
-    const taken = [...known, ...found].some(({ name }) => name === host);
-    found.push({ name: taken ? `peer-${known.length + found.length + 1}` : host, ...place });
+    const taken = new Set([...known, ...found].map(({ name }) => name));
+    found.push({ name: nameByAddress(place.address, taken), ...place });
   }
 }
 
