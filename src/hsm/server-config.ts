@@ -33,6 +33,8 @@ export interface ServerConfig {
   /** Whether Vault Enterprise may have several active seals at once. */
   readonly multiseal: boolean;
   readonly pluginDirectory: string | undefined;
+  /** Whether it has a `storage` stanza, or its older name `backend`: no server starts without one. */
+  readonly hasStorage: boolean;
   /** Where a server with Raft storage keeps that. */
   readonly raftFolder: string | undefined;
   readonly plugins: readonly PluginStanza[];
@@ -54,6 +56,7 @@ export function readServerConfig(files: readonly { readonly name: string; readon
       flagOf(valueOf(root, 'enable_multiseal') ?? false, `${name}: enable_multiseal`),
     ),
     pluginDirectory: roots.map(({ root }) => textOf(root, 'plugin_directory')).findLast((one) => one !== undefined),
+    hasStorage: roots.some(({ root }) => ['storage', 'backend'].some((type) => blocksOf(root, type, 1).length > 0)),
     raftFolder: roots
       .flatMap(({ root }) => blocksOf(root, 'storage', 1))
       .filter(({ labels }) => labels[0] === 'raft')

@@ -7,7 +7,7 @@ import { checkConfig, overridingVariables, OWN_PLUGIN, type SealFound, settingsO
 import { examinePluginFile, examineRunning, MIGRATION, tryPlugin } from '../examine-plugin.ts';
 import { examineToken, type ExamineTools } from '../examine-token.ts';
 import { type Finding, hasFault, ok, warning } from '../../core/finding.ts';
-import { environmentOf, serverSeal } from '../server-config.ts';
+import { environmentOf, type ServerConfig, serverSeal } from '../server-config.ts';
 import { type Server, SERVERS } from '../stanza.ts';
 import { readStoredSeal, type StoredSeal } from '../stored-seal.ts';
 import { environmentSettings, type SealSettings } from '../kms/configuration.ts';
@@ -46,7 +46,8 @@ export const command = defineCommand({
     const config = await readServerFiles(context, path);
     // A seal can come from the environment alone.
     const named = known['BAO_SEAL_TYPE'] ?? known['VAULT_SEAL_TYPE'] ?? 'shamir';
-    if (named === 'shamir' && config.seals.every(({ type }) => type === 'shamir')) return withoutSeal(context);
+    if (named === 'shamir' && config.seals.every(({ type }) => type === 'shamir'))
+      return withoutSeal(context, config, path);
     const { findings: checked, found } = checkConfig(config, server, known);
     // What follows can take as long as an HSM does not answer.
     if (found.length > 0) {
@@ -205,8 +206,13 @@ async function examineSeal(
   return { findings, spared };
 }
 
-/** A server that people unseal has nothing that could be wrong here. */
-function withoutSeal({ output }: Context): Exit {
+/** A server that people unseal has nothing that could be wrong here, if this is its whole configuration. */
+function withoutSeal({ output }: Context, { hasStorage }: ServerConfig, path: string): Exit {
+  if (!hasStorage) {
+    throw new QuorateError('document-invalid', `${path} has neither a seal nor a storage stanza`, {
+      hint: 'Give the file or folder that the server is started with (-config).',
+    });
+  }
   const findings = [ok('seal', 'no HSM: this server is unsealed with Shamir shares')];
   output.result({ findings, opens: null }, () => [
     ...findingLines(findings, output.paint),

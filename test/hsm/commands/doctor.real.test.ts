@@ -177,6 +177,12 @@ it('has nothing against a server that people unseal', async () => {
   expect([status, stdout]).toEqual([0, expect.stringContaining('seal: no HSM') as unknown]);
 });
 
+it.each(['', '# nothing yet\n', 'ui = true\n'])('refuses %j, which no server starts with', async (text) => {
+  await writeFile(join(folder, 'now.hcl'), text);
+  const { status, stdout } = await run('doctor', 'now.hcl', '--format', 'json');
+  expect([status, JSON.parse(stdout)]).toMatchObject([1, { error: { code: 'document-invalid' } }]);
+});
+
 it('tries the other seals of a Vault that opens by each of them', async () => {
   const seal = (name: string, token: string, priority: number): string =>
     `seal "pkcs11" {\n name = "${name}"\n priority = "${priority}"\n lib = "${SOFTHSM_MODULE}"\n token_label = "${token}"\n key_label = "seal"\n mechanism = "0x1087"\n}\n`;
