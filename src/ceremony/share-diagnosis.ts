@@ -16,6 +16,12 @@ export function diagnose(raw: Uint8Array, text: Uint8Array, options: { readonly 
   return new QuorateError('share-invalid', message, { hint });
 }
 
+/** For a well-formed share of the other size: with an x-coordinate where the cluster has a single share, or the reverse. */
+export function diagnoseSize({ single }: { readonly single: boolean }): QuorateError {
+  const [message, hint] = single ? notSingle(33) : withoutX();
+  return new QuorateError('share-invalid', message, { hint });
+}
+
 function explain(raw: Uint8Array, text: Uint8Array, single: boolean): readonly [string, string] {
   const length = text.length;
   if (length === 0) return ['nothing was given', SHAPE];

@@ -3,7 +3,7 @@ import { QuorateError } from '../core/errors.ts';
 import { hexText } from '../core/hex.ts';
 import { Secret } from '../core/secret.ts';
 import { utf8OrBytes } from '../core/text.ts';
-import { diagnose } from './share-diagnosis.ts';
+import { diagnose, diagnoseSize } from './share-diagnosis.ts';
 import { sharesIn, withoutBlanks } from './share-text.ts';
 
 /** Vault's layout: 32 bytes of data, then one byte x. The only share of a 1 of 1 has no x. */
@@ -41,6 +41,8 @@ export function parseShare(text: Secret, options: { readonly single?: boolean } 
           hint: 'Give one of them alone; of a file the second is meant by FILE#2.',
         });
       }
+      // In quotes, behind a label or in base64 once more, its characters would not tell what is wrong with it.
+      if (withShares(raw, single ? WITH_X : WITHOUT_X, ({ length }) => length > 0)) throw diagnoseSize({ single });
       const characters = withoutBlanks(utf8);
       try {
         throw diagnose(raw, characters, { single });

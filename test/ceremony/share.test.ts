@@ -28,6 +28,11 @@ const sprinkle = (text: string, blanks: readonly string[]) =>
   (blanks[0] ?? '');
 
 describe('parseShare', () => {
+  test('names the size of a share from a Kubernetes Secret that does not fit the cluster', () => {
+    expect(refusal(btoa('a7'.repeat(33)), { single: true }).message).toContain('33 bytes');
+    expect(refusal(btoa(Buffer.alloc(32, 0xa7).toString('base64'))).message).toContain('32 bytes');
+  });
+
   test('reads what was encoded, hexadecimal of any case or base64, blanks or not', () => {
     fc.assert(
       fc.property(shareBytes, fc.array(blank, { minLength: 1, maxLength: 70 }), (bytes, blanks) => {
