@@ -17,13 +17,18 @@ export function reachable(surveys: readonly PeerSurvey[]): Finding[] {
     return [passed('reachable', `${surveys.length} of ${surveys.length} peers answer`)];
   }
   const nobodyProved = lost.length === surveys.length && lost.every(({ fault }) => fault?.code === 'server-identity');
-  return lost.map(({ peer, fault }) => ({
+  return lost.map((survey) => ({
     code: 'reachable',
     ...(nobodyProved ? { error: 'server-identity' as const } : {}),
     ok: false,
-    finding: `${peer.name} at ${peer.address}: ${fault?.message ?? 'no answer'}`,
-    mend: 'Start it, or correct its address, CA or pin in quorate.yaml.',
+    finding: `${survey.peer.name} at ${survey.peer.address}: ${survey.fault?.message ?? 'no answer'}`,
+    mend: adviseOnUnreachable([survey], 'Start it, or correct its address, CA or pin in quorate.yaml.'),
   }));
+}
+
+/** A peer whose certificate was refused is running: the advice of the TLS error applies to it, and `otherwise` does not. */
+export function adviseOnUnreachable(surveys: readonly PeerSurvey[], otherwise: string): string {
+  return surveys.find(({ fault }) => fault?.code === 'server-identity')?.fault?.hint ?? otherwise;
 }
 
 /** All peers that answer run the same flavour and version. */

@@ -32,6 +32,11 @@ export function surveyCluster(
 /** Whether a peer is unsealed. */
 export const isOpen = ({ state }: Pick<PeerSurvey, 'state'>): boolean => state === 'active' || state === 'standby';
 
+/** Whether a peer says that it was removed from the Raft cluster. It must get no shares. */
+export const isRemoved = ({ seal }: Pick<PeerSurvey, 'seal'>): boolean => seal?.removed === true;
+
+export const REMOVED = 'removed from the Raft cluster';
+
 /** Whether unsealed peers know of no leader, as during an election: then the cluster takes no writes, and no logins. */
 export function isLeaderless(surveys: readonly PeerSurvey[]): boolean {
   const open = surveys.filter(isOpen);
@@ -86,6 +91,7 @@ export function clockSkew(health: Health | undefined): number | undefined {
 /** A word for people on what a peer is doing. */
 export function describeState(survey: PeerSurvey): string {
   if (survey.state === 'unreachable') return survey.fault?.message ?? 'unreachable';
+  if (isRemoved(survey)) return REMOVED;
   if (survey.state === 'sealed' && survey.seal !== undefined) {
     return `sealed ${survey.seal.progress}/${survey.seal.threshold}`;
   }

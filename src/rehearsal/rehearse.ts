@@ -2,6 +2,7 @@ import { copyFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { remainingLogin } from '../ceremony/kinds/init/login.ts';
 import type { InitScript } from '../ceremony/kinds/init/script.ts';
+import { electedPeer, unsealedFollower } from '../ceremony/leadership.ts';
 import { REPORT_FILE } from '../ceremony/record/folder.ts';
 import { ROSTER_FILE } from '../ceremony/roster/keep.ts';
 import { loadRoster } from '../ceremony/roster/roster.ts';
@@ -129,6 +130,8 @@ async function live(
       const unseal = { ceremony: 'unseal', title: 'Unseal after the restart of every peer' };
       unsealRecord = await stage.perform(addedScriptText(init, everybody, unseal));
     }
+    // The next command on a kept cluster needs an active node, and the election follows the unseal.
+    if (options.keep) await electedPeer({ cluster: { name: 'rehearsal', peers }, signal }, unsealedFollower);
     say("Signing the record with everybody's keys, and verifying it");
     const allowedSigners = join(directory, 'allowed_signers');
     const signing = { everybody, allowedSigners, sshKeygen: programs.sshKeygen, signal };

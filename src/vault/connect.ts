@@ -5,6 +5,7 @@ import type { CallOptions, InitReply, InitRequest, Peer, SealStatus } from './pe
 import { payloadOf, readHealth, readInit, readLeader, readSealStatus } from './responses.ts';
 import { Secret } from '../core/secret.ts';
 import { refusal } from './refusal.ts';
+import { findSealFailure } from './seal-failure.ts';
 import { noteFlavour } from './server-cli.ts';
 import { openSession, success } from './session.ts';
 import type { PeerSettings } from './settings.ts';
@@ -198,7 +199,7 @@ function replyLost(name: string, error?: unknown): QuorateError {
 const NOT_A_SHARE = ['shorter than minimum', 'longer than maximum', 'must be a valid hex or base64 string'];
 const WRONG_SET = ['message authentication failed', 'failed to compute combined key', 'invalid key', 'unseal failed'];
 
-/** What a refused share means: `not-initialised`, `share-invalid`, `shares-wrong`, or as `refusal`. */
+/** What a refused share means: `not-initialised`, `share-invalid`, `shares-wrong`, a `SealFailure`, or as `refusal`. */
 export function unsealError(name: string, reply: Pick<ServerReply, 'status' | 'errors'>): QuorateError {
   const says = (texts: readonly string[]): boolean =>
     reply.errors.some((line) => texts.some((text) => line.toLowerCase().includes(text)));
@@ -210,6 +211,8 @@ export function unsealError(name: string, reply: Pick<ServerReply, 'status' | 'e
       hint: 'A share is 33 bytes, as 66 hexadecimal digits or 44 characters of base64. Nothing was counted.',
     });
   }
+  const sealFailure = findSealFailure(name, reply);
+  if (sealFailure !== undefined) return sealFailure;
   if (says(WRONG_SET)) {
     return new QuorateError('shares-wrong', `the shares given to ${name} do not open it together`, {
       hint: 'At least one is wrong, given twice, or of another cluster or generation. All must be given again.',

@@ -55,6 +55,8 @@ export interface SealStatus {
   readonly migration: boolean;
   readonly recoverySeal: boolean;
   readonly storageType: string;
+  /** Vault only, and only where true: the peer was removed from its Raft cluster, and refuses to unseal. */
+  readonly removed?: true;
   /** Only while unsealed. */
   readonly clusterName?: string;
   readonly clusterId?: string;

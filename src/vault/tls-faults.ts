@@ -27,7 +27,7 @@ const FAULTS: readonly (readonly [
       shown !== undefined && Date.parse(shown.validTo) < Date.now()
         ? {
             reason: `has a certificate that expired on ${day(shown.validTo)}`,
-            hint: "Have it renewed on the server, which reads the new one after a SIGHUP. Or is this machine's clock wrong?",
+            hint: `Renew the certificate and send the server SIGHUP, or correct this machine's clock. To unseal it first, get the fingerprint on the server (openssl x509 -noout -fingerprint -sha256 -in FILE), unset ${cliVariable('CACERT')}, and run: quorate unseal --address URL --pin SHA256`,
           }
         : {
             reason: 'has a certificate whose authority has expired',

@@ -36,15 +36,19 @@ export const share = (hex: string, single = false): Share => parseShare(Secret.f
 /** Who holds which shares: each set by its holder, in hexadecimal. */
 type Shares = ReadonlyMap<string, string>;
 
-/** A roster of shares in clear, as a test has them. */
-export async function rosterOf(live: LiveCluster, holders: readonly string[]): Promise<Roster> {
-  const { body } = await callPeer(live.cluster, 0, 'GET', 'sys/seal-status');
-  // Where the ceremony lock lives.
+/** Mounts the KV store that has the ceremony lock. */
+export async function mountLockStore(live: LiveCluster): Promise<void> {
   await callPeer(live.cluster, (await leaderIndex(live.cluster)) ?? 0, 'POST', 'sys/mounts/quorate', {
     token: live.rootToken,
     body: { type: 'kv', options: { version: '2' } },
   });
   await lockStoreAnswers(live);
+}
+
+/** A roster of shares in clear, as a test has them. */
+export async function rosterOf(live: LiveCluster, holders: readonly string[]): Promise<Roster> {
+  const { body } = await callPeer(live.cluster, 0, 'GET', 'sys/seal-status');
+  await mountLockStore(live);
   return {
     'cluster': 'test',
     'cluster-id': String(at(body, 'cluster_id')),

@@ -67,7 +67,7 @@ describe('a certificate', () => {
   });
 
   it.each([
-    ['has expired', 'localhost', [-5, -2], /expired on \d{4}-\d\d-\d\d\. Have it renewed/],
+    ['has expired', 'localhost', [-5, -2], /expired on \d{4}-\d\d-\d\d\. Renew the certificate/],
     [
       'is not valid yet',
       'localhost',

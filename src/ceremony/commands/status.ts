@@ -1,14 +1,12 @@
 import { defined } from '../../core/defined.ts';
 import { ERROR_CODES, EXIT, QuorateError } from '../../core/errors.ts';
-import { clockSkew, isLeaderless, isOpen, type PeerSurvey, surveyPeers } from '../survey.ts';
+import { diagnoseCluster } from '../cluster/diagnosis.ts';
+import { clockSkew, isOpen, isRemoved, type PeerSurvey, surveyPeers } from '../survey.ts';
 import { named } from '../unseal/target.ts';
 import { fittedTable, wrapLines } from '../../core/layout.ts';
 import { clusterOptions, namespaceOption } from '../../cli/cluster-options.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { namespaceSurveys } from './namespace-surveys.ts';
-
-const NO_LEADER =
-  'No peer leads: until one does, other commands wait. An election takes some seconds. If it lasts, see the logs of the servers.';
 
 /** `quorate status`: what every peer says of itself, and of the namespaces in quorate.yaml; 3 while any is sealed. */
 export const command = defineCommand({
@@ -27,7 +25,13 @@ export const command = defineCommand({
     const inner = await namespaceSurveys(context, cluster, wanted);
     const { paint } = context.output;
     const namespaces = inner.map((one) => ({ name: one.namespace, peers: one.surveys.map(toJson) }));
-    const result = { cluster: name, peers: surveys.map(toJson), ...(inner.length === 0 ? {} : { namespaces }) };
+    const remarks = diagnoseCluster(surveys, { isWhole: config?.peers.length === peers.length });
+    const result = {
+      cluster: name,
+      peers: surveys.map(toJson),
+      ...(inner.length === 0 ? {} : { namespaces }),
+      ...(remarks.length === 0 ? {} : { remarks }),
+    };
     context.output.result(result, (width) => {
       const colour = (survey: PeerSurvey): string => {
         const word = stateWord(survey);
@@ -54,7 +58,7 @@ export const command = defineCommand({
       return [
         ...fittedTable(rows, ['peer', 'state', 'progress', 'seal', 'version', 'address'], width),
         ...faultLines(surveys),
-        ...(isLeaderless(surveys) ? ['', ...wrapLines(NO_LEADER)] : []),
+        ...remarks.flatMap(({ text }) => ['', ...wrapLines(text)]),
         ...(innerRows.length === 0
           ? []
           : ['', ...fittedTable(innerRows, ['namespace', 'peer', 'state', 'progress', ''], width)]),
@@ -91,7 +95,9 @@ function progressWord({ seal }: PeerSurvey): string {
   return seal === undefined ? '' : `${seal.progress}/${seal.threshold} of ${seal.shares}`;
 }
 
-function stateWord({ state, seal }: PeerSurvey): string {
+function stateWord(survey: PeerSurvey): string {
+  const { state, seal } = survey;
+  if (isRemoved(survey)) return 'removed';
   return seal?.migration === true ? `${state}, migrating` : state;
 }
 

@@ -1,7 +1,9 @@
 import { relative } from 'node:path';
 import { defined } from '../../core/defined.ts';
+import { diagnoseCluster } from '../cluster/diagnosis.ts';
+import { electedPeer, unsealedFollower } from '../leadership.ts';
 import { isOpen, type PeerSurvey } from '../survey.ts';
-import { isQuorateError, EXIT } from '../../core/errors.ts';
+import { assertFault, isQuorateError, EXIT } from '../../core/errors.ts';
 import { wrapLines } from '../../core/layout.ts';
 import { acceptOptions, remoteOption } from './ceremony-setting.ts';
 import { clusterOptions, namespaceOption } from '../../cli/cluster-options.ts';
@@ -85,7 +87,18 @@ export const command = defineCommand({
       if (!isQuorateError(error, 'sealed')) throw error;
       left = { why: error.message, next: error.hint ?? '' };
     }
-    const outer = cluster.namespace === undefined ? await surveyPeers(cluster.peers, { signal: context.signal }) : [];
+    const { signal } = context;
+    // Of a part of a cluster, nobody knows whether enough peers are unsealed for an election.
+    const isWhole = cluster.config?.peers.length === cluster.peers.length;
+    if (isWhole && left === undefined && cluster.namespace === undefined) {
+      const run = { cluster: { name: cluster.name, peers: cluster.peers }, signal };
+      // The unseal is complete. The table below shows a peer that fails now.
+      await context.output.progress('waiting for an active node', () =>
+        electedPeer(run, unsealedFollower).catch(assertFault),
+      );
+    }
+    const outer = cluster.namespace === undefined ? await surveyPeers(cluster.peers, { signal }) : [];
+    const remarks = isWhole && left === undefined ? diagnoseCluster(outer, { isWhole }) : [];
     const peers = outer.map(shown);
     const named = values.peer === undefined ? (cluster.config?.namespaces ?? []).map(({ path }) => path) : [];
     const namespaces = await namespaceSurveys(
@@ -114,6 +127,7 @@ export const command = defineCommand({
         peers,
         ...(inner.length === 0 ? {} : { namespaces: inner }),
         ...(left ?? {}),
+        ...(remarks.length === 0 ? {} : { remarks }),
         ...defined({ record }),
       },
       () => [
@@ -121,6 +135,7 @@ export const command = defineCommand({
         ...inner.flatMap((one) => stateLines(one.peers, one.name)),
         '',
         ...(left === undefined ? [unsealed] : [...wrapLines(left.why), ...wrapLines(left.next)]),
+        ...remarks.flatMap(({ text }) => wrapLines(text)),
         ...(record === undefined ? [] : [`record  ${relative(context.cwd, record) || record}`]),
       ],
     );

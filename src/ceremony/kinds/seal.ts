@@ -11,8 +11,9 @@ import { collectAtHand } from '../quorum/at-hand.ts';
 import { presentShares } from '../quorum/share-set.ts';
 import { checksOf } from '../record/events.ts';
 import { COMMON, participantFaults } from '../script.ts';
-import { type PeerSurvey, surveyCluster } from '../survey.ts';
+import { isOpen, type PeerSurvey, surveyCluster } from '../survey.ts';
 import { shownCustodians } from '../taking-part.ts';
+import { assertSealAnswers } from './seal/auto-unseal.ts';
 import { countStandbysToStop, openSessions, sealAll } from './seal/seal-all.ts';
 
 const sealScript = v.strictObject({
@@ -90,11 +91,23 @@ function quorumStep(script: SealScript): Step {
       ? 'somebody confirms that nobody has shown that they can unseal again'
       : 'enough custodians show their shares; the roster proves them here, and nothing is sent',
     who: script['without-quorum'] ? 'administrator' : 'custodians',
+    // Until sealing has begun, resuming tests an auto-unseal seal again: the key service may have failed meanwhile.
     done: (run) =>
-      checksOf(run.events, QUORUM).length > 0 ||
+      run.events.some((one) => one.event === 'step.started' && one.id === 'seal') ||
+      checksOf(run.events, QUORUM).some(({ facts }) => facts?.['shown'] !== undefined) ||
       run.events.some((one) => one.event === 'exception' && one.expected === WITHOUT),
-    run: (run) => (script['without-quorum'] ? goWithout(run) : showShares(run)),
+    run: (run) => (script['without-quorum'] ? goWithout(run) : proveUnsealable(run)),
   };
+}
+
+/** The servers decide which proof is needed: a roster may be from before a seal migration. */
+async function proveUnsealable(run: Run): Promise<void> {
+  const surveys = await surveyCluster(run);
+  if (!surveys.some(({ seal: status }) => status !== undefined && status.type !== 'shamir')) return showShares(run);
+  if (!surveys.some(isOpen)) return run.record({ event: 'note', text: 'no peer is unsealed; the seal was not tested' });
+  const peer = await assertSealAnswers(run, surveys);
+  const finding = `the auto-unseal seal of ${peer} has encrypted a test value; decryption was not tested`;
+  await run.record({ event: 'check', code: QUORUM, ok: true, finding });
 }
 
 const WITHOUT = 'an unseal quorum at hand';
@@ -120,15 +133,6 @@ async function showShares(run: Run): Promise<void> {
     throw new QuorateError('roster-invalid', 'without a roster nobody can tell whether a share is the right one', {
       hint: 'Name the roster in quorate.yaml (quorate custodian enroll makes one), or seal with --without-quorum.',
     });
-  }
-  if (roster.seal === 'recovery') {
-    await run.record({
-      event: 'check',
-      code: QUORUM,
-      ok: true,
-      finding: 'this cluster is opened by its seal (HSM or key service), not by shares',
-    });
-    return;
   }
   const { threshold } = roster;
   const set = presentShares(run, 'the shares');

@@ -1,16 +1,18 @@
 import * as v from 'valibot';
-import { QuorateError } from '../../core/errors.ts';
+import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { Peer } from '../../vault/peer.ts';
 import type { Kind, Run, Step } from '../kind.ts';
-import { clocksAgree, sameVersion } from '../preflight.ts';
+import { adviseOnUnreachable, clocksAgree, sameVersion } from '../preflight.ts';
 import { shareCount } from '../roster/schema.ts';
 import { COMMON, namespace, participantFaults } from '../script.ts';
+import { adviseOnEmpty, adviseOnRemoved } from '../cluster/diagnosis.ts';
 import { describeState, isOpen, type PeerSurvey, surveyPeers } from '../survey.ts';
 import { assertOneCluster } from '../unseal/identity.ts';
 import { takersOf, waitForFollowers } from '../unseal/takers.ts';
 import { type Left, named, type SealedPeer, type Wants } from '../unseal/target.ts';
 import { unsealPeers } from '../unseal/unsealing.ts';
 import { JOIN_TIMEOUT } from '../unseal/waiting.ts';
+import { announceAutoUnseal, autoUnsealStillSealed } from './unseal/auto-unseal.ts';
 import { allOpen, openNamespaces } from './unseal/namespaces.ts';
 import { type Finding, passed } from '../findings.ts';
 import { presentShares } from '../quorum/share-set.ts';
@@ -61,7 +63,7 @@ export const unseal: Kind<UnsealScript> = {
             code: 'reachable',
             ok: false,
             finding: why,
-            mend: 'Start the servers, or correct their addresses, CA or pins.',
+            mend: adviseOnUnreachable(mute, 'Start the servers, or correct their addresses, CA or pins.'),
             ...(mute.every(({ fault }) => fault?.code === 'server-identity') ? { error: 'server-identity' } : {}),
           },
       ...[...sameVersion(surveys), ...clocksAgree(surveys, policy)].map(noted),
@@ -125,6 +127,8 @@ async function openPeers(run: Run, peers: readonly Peer[], script: UnsealScript)
     const why = wants(seal);
     return why === undefined ? [] : [{ peer, why, otherShares: true }];
   });
+  const auto = sealed.filter(({ seal }) => seal.type !== 'shamir');
+  if (auto.length > 0) announceAutoUnseal(run, auto);
   const left = await unsealPeers(
     run,
     sealed.filter(({ seal }) => wants(seal) === undefined),
@@ -134,7 +138,12 @@ async function openPeers(run: Run, peers: readonly Peer[], script: UnsealScript)
       absent: [...odd, ...away],
       wants,
     },
-  );
+  ).catch((error: unknown) => {
+    // For a script that has no shares to give, the cause is the seal and not the missing terminal.
+    throw auto.length > 0 && isQuorateError(error, 'terminal-needed') ? autoUnsealStillSealed(auto) : error;
+  });
+  const autoLeft = auto.filter(({ peer }) => left.some((one) => one.peer === peer.name && one.otherShares !== true));
+  if (autoLeft.length > 0) throw autoUnsealStillSealed(autoLeft, left);
   const behind = left.length > 0 ? [] : await waitForFollowers(run, JOIN_TIMEOUT);
   await assertOneCluster(run, peers, run.roster?.['cluster-id']);
   return [...left, ...behind];
@@ -187,19 +196,19 @@ async function refuseEmpty(run: Run, surveys: readonly PeerSurvey[]): Promise<vo
 
 /** What a server without data needs before shares are of use to it. */
 function joinFirst(empty: readonly PeerSurvey[]): string {
-  if (empty.length === 0) return '';
-  const names = empty.map(({ peer }) => peer.name).join(', ');
-  return (
-    `Do not initialise ${names}: that would make another cluster. An empty server joins an unsealed one by the ` +
-    'retry_join in its configuration, or with `operator raft join`, and is unsealed then. '
-  );
+  return empty.length === 0 ? '' : `${adviseOnEmpty(empty.map(({ peer }) => peer.name))} `;
 }
 
-/** @throws QuorateError `not-ready` (an auto-unseal seal), `cluster-mismatch` (two flavours). */
+/** @throws QuorateError `not-ready` (a seal migration), `cluster-mismatch` (two flavours). */
 function refuseWhatSharesCannotOpen(surveys: readonly PeerSurvey[], sealed: readonly SealedPeer[]): void {
   const answering = surveys.filter(({ state }) => state !== 'unreachable');
-  const auto = sealed.filter(({ seal }) => seal.type !== 'shamir');
-  if (auto.length > 0) throw openedBySeal(auto);
+  const migrating = sealed.filter(({ seal }) => seal.type !== 'shamir' && seal.migration);
+  if (migrating.length > 0) {
+    const names = migrating.map(({ peer }) => peer.name).join(', ');
+    throw new QuorateError('not-ready', `a seal migration is waiting for shares on ${names}`, {
+      hint: 'Resume its ceremony (quorate ceremony records lists it), or start one with quorate migrate-seal. If no migration is intended, restore the previous seal stanza and restart.',
+    });
+  }
   const flavours = new Set(answering.flatMap(({ seal }) => (seal === undefined ? [] : [seal.flavour])));
   if (flavours.size > 1) {
     throw new QuorateError('cluster-mismatch', `the peers are of ${[...flavours].sort().join(' and ')}`, {
@@ -248,16 +257,6 @@ function chosen(script: UnsealScript, peers: readonly Peer[]): readonly Peer[] {
   return peers.filter((peer) => names.includes(peer.name));
 }
 
-function openedBySeal(peers: readonly SealedPeer[]): QuorateError {
-  const names = peers.map(({ peer }) => peer.name).join(', ');
-  const types = [...new Set(peers.map(({ seal }) => seal.type))].sort().join(', ');
-  return new QuorateError('not-ready', `sealed, and opened by the seal (${types}) and not by shares: ${names}`, {
-    hint:
-      'Recovery shares cannot unseal: a server opens itself once its seal has the right key, or its HSM or key ' +
-      "service answers. Look at the seal stanza and at the server's log.",
-  });
-}
-
 /**
  * What a sealed peer says it wants is what it read when it started or last led (OpenBao 2.7.2): after a rotation of n or
  * threshold it is wrong until a restart, also on a peer that has the new shares long since.
@@ -278,17 +277,25 @@ function stillSealed(
   { open, peers, empty }: { readonly open: number; readonly peers: number; readonly empty: readonly PeerSurvey[] },
 ): QuorateError {
   const { namespace: inside } = cluster;
-  const ours = left.filter(({ peer }) => cluster.peers.some(({ name }) => name === peer));
+  const removed = left.filter(({ cause }) => cause === 'removed').map(({ peer }) => peer);
+  const rest = left.filter(({ peer }) => !removed.includes(peer));
+  const ours = rest.filter(({ peer }) => cluster.peers.some(({ name }) => name === peer));
   const flags = open === 0 ? '' : ours.map(({ peer }) => ` --peer ${peer}`).join('');
   const again = inside === undefined ? `quorate unseal${flags}` : `quorate unseal --namespace ${inside}`;
+  const hints = [
+    ...(removed.length === 0 ? [] : [adviseOnRemoved(removed)]),
+    ...(rest.length === 0
+      ? []
+      : [
+          `${joinFirst(empty)}${stale(ours)}For the rest, when ${rest.length === 1 ? 'it is' : 'they are'} ready: ${again}`,
+        ]),
+  ];
   return new QuorateError(
     'sealed',
     inside !== undefined && left.some(({ peer }) => peer === inside)
       ? whyLeft(left)
       : `${open} of ${peers} peers are unsealed; ${whyLeft(left)}`,
-    {
-      hint: `${joinFirst(empty)}${stale(ours)}For the rest, when ${left.length === 1 ? 'it is' : 'they are'} ready: ${again}`,
-    },
+    { hint: hints.join(' ') },
   );
 }
 

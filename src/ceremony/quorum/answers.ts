@@ -2,6 +2,7 @@ import { defined } from '../../core/defined.ts';
 import type { Reply, Session } from '../../vault/peer.ts';
 import { refusal } from '../../vault/refusal.ts';
 import { payloadOf } from '../../vault/responses.ts';
+import { findSealFailure } from '../../vault/seal-failure.ts';
 import type { Answer, Made } from './operation.ts';
 
 /**
@@ -91,7 +92,7 @@ export function isTaken(reply: Reply): boolean {
   return reply.status === 400 && says(reply, ['already in progress']);
 }
 
-/** @throws QuorateError `denied`: then nothing was counted. */
+/** @throws QuorateError `denied`: then nothing was counted. A `SealFailure`: then the operation has had no effect. */
 export function readAnswer(peer: string, reply: Reply): Answer {
   const { status } = reply;
   if (status === 200) {
@@ -101,6 +102,8 @@ export function readAnswer(peer: string, reply: Reply): Answer {
       : { kind: 'counted', progress: whole(it['progress']) };
   }
   if (status === 403) throw refusal(peer, 'that share', reply);
+  const sealFailure = findSealFailure(peer, reply);
+  if (sealFailure !== undefined) throw sealFailure;
   // Both servers mix 400 and 500 for what callers do wrong.
   if (status === 400 || status === 500) {
     if (says(reply, ['already been provided'])) return { kind: 'again' };

@@ -4,6 +4,7 @@ import type { Purpose } from '../../vault/flavour.ts';
 import type { Peer, Session } from '../../vault/peer.ts';
 import { refusal } from '../../vault/refusal.ts';
 import { serverCli } from '../../vault/server-cli.ts';
+import { SealFailure } from '../../vault/seal-failure.ts';
 import type { Leadership } from '../leadership.ts';
 import { type Share, shareText } from '../share.ts';
 import { lookAt, type OperationStatus, readAnswer } from './answers.ts';
@@ -70,6 +71,7 @@ export class ServerOperation implements QuorumOperation {
       return readAnswer(this.peer, await this.#session.request('PUT', path, { key, nonce }));
     } catch (error) {
       if (!isQuorateError(error) || error.code === 'denied' || error.code === 'bug') throw error;
+      if (error instanceof SealFailure) throw error;
       return { kind: 'unclear', code: error.code, why: error.message };
     } finally {
       key.wipe();

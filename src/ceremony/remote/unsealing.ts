@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isQuorateError } from '../../core/errors.ts';
 import type { Run } from '../kind.ts';
-import { describeState, isOpen, type PeerSurvey, surveyPeers } from '../survey.ts';
+import { describeState, isOpen, isRemoved, type PeerSurvey, surveyPeers } from '../survey.ts';
 import { forgetShares, type Left, type SealedPeer, type UnsealOptions, type Wants } from '../unseal/target.ts';
 import { JOIN_TIMEOUT } from '../unseal/waiting.ts';
 import type { RemoteCustodians } from './custodians.ts';
@@ -30,7 +30,8 @@ export async function unsealRemotely(
   for (let waited = 0; !stopped;) {
     const surveys = await survey();
     const sealed = surveys.filter(
-      ({ state, seal }) => state === 'sealed' && seal !== undefined && wants(seal) === undefined,
+      ({ state, seal }) =>
+        state === 'sealed' && seal !== undefined && !isRemoved({ seal }) && wants(seal) === undefined,
     );
     if (sealed.length === 0) {
       // Only peers that this ceremony has seen are waited for; those that were away from the start are what is left.
@@ -76,6 +77,7 @@ async function nonceFor(run: Run, sealed: readonly PeerSurvey[]): Promise<string
 
 function leftOf(survey: PeerSurvey, wants: Wants): Left {
   const { peer, state, seal } = survey;
+  if (isRemoved(survey)) return { peer: peer.name, why: describeState(survey), cause: 'removed' };
   const odd = state === 'sealed' && seal !== undefined ? wants(seal) : undefined;
   return odd === undefined
     ? { peer: peer.name, why: describeState(survey) }

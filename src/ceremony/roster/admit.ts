@@ -68,7 +68,9 @@ function byRoster(roster: Roster, share: Share, options: AdmitOptions): Admissio
     throw new QuorateError(
       'share-generation',
       `${holder}'s share of generation ${generation}; ${roster.cluster} is at generation ${roster.generation}. Not sent.`,
-      { hint: 'Take the share that was issued at the last rotation.' },
+      {
+        hint: 'Take the share that was issued at the last rotation. A server that was restored from an earlier snapshot needs the earlier shares: quorate unseal and root-token take them with --unlisted-share.',
+      },
     );
   }
   refuseForeign(share, roster.cluster, options);
@@ -81,18 +83,22 @@ function byRoster(roster: Roster, share: Share, options: AdmitOptions): Admissio
 }
 
 function withoutRoster(share: Share, options: AdmitOptions): Admission {
-  refuseForeign(share, 'this cluster', options);
+  refuseForeign(share, undefined, options);
   return { generation: 0 };
 }
 
-function refuseForeign(share: Share, cluster: string, options: AdmitOptions): void {
+/** @param own undefined without a roster, as for a server that is named by its address. */
+function refuseForeign(share: Share, own: string | undefined, options: AdmitOptions): void {
   for (const other of options.others ?? []) {
     const identity = identifyShare(other, share);
     if (identity.kind === 'unknown') continue;
+    const cluster = own ?? 'this cluster';
+    const join =
+      own === undefined ? ` If this server belongs to ${other.cluster}, add it to the peers in quorate.yaml.` : '';
     throw new QuorateError(
       'cluster-mismatch',
       `${identity.entry.holder}'s share of ${other.cluster}, not one of ${cluster}. Not sent.`,
-      { hint: `Take the card that is for ${cluster}.` },
+      { hint: `Take the card that is for ${cluster}.${join}` },
     );
   }
 }
@@ -131,7 +137,7 @@ export function refuted(
 /** For whoever gave them. */
 export function refutedError(peers: string): QuorateError {
   return new QuorateError('shares-wrong', `the shares given match the roster, and do not open ${peers} together`, {
-    hint: `None is mistyped. ${NEWER_ROSTER} A peer that was down then still wants the shares from before.`,
+    hint: `None is mistyped. ${NEWER_ROSTER} A peer that was down then, or was restored from an earlier snapshot, needs the earlier shares.`,
   });
 }
 

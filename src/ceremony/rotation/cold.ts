@@ -32,7 +32,7 @@ export function coldStep(plan: Plan): Step {
   };
 }
 
-/** Recovery shares unseal nothing: a drill with them is the proof. */
+/** A restart does not need recovery shares: a drill with them is the proof. */
 export function liveStep(plan: Plan): Step {
   return {
     id: 'live',

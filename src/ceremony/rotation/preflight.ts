@@ -1,4 +1,5 @@
 import { isQuorateError } from '../../core/errors.ts';
+import { counted } from '../../core/layout.ts';
 import type { Session } from '../../vault/peer.ts';
 import type { PreflightRun } from '../kind.ts';
 import { clocksAgree, liveFindings, oneLeader, reachable, sameVersion, withinPolicy } from '../preflight.ts';
@@ -9,7 +10,7 @@ import { payloadOf } from '../../vault/responses.ts';
 import type { OperationStatus } from '../quorum/answers.ts';
 import { sealEncrypts } from './seal-encrypts.ts';
 import { votersHealthy } from './voters.ts';
-import { failed, type Finding, passed } from '../findings.ts';
+import { failed, type Finding, notice, passed } from '../findings.ts';
 import { lackedRules } from '../rights.ts';
 import type { Custodian } from '../script.ts';
 import type { RotationScript } from './plan.ts';
@@ -74,7 +75,7 @@ export async function rotationPreflight(run: PreflightRun, options: RotationPref
       ...(await votersHealthy(run, session)),
       ...(await audit(session)),
       ...(options.takesEffect && purposeOf(surveys) === 'rotate-recovery-key' ? [await sealEncrypts(session)] : []),
-      ...(fits ? [rosterFits(run, shares, status, seal.shares)] : []),
+      ...(fits ? [rosterFits(run, shares, status, seal.shares), ...unlistedNotice(run)] : []),
     ];
   });
   return [...findings, ...more];
@@ -167,11 +168,19 @@ function rosterFits(run: PreflightRun, purpose: RotationPurpose, status: Operati
     const finding = `the roster says ${own}, the servers say ${server}`;
     return failed('roster', finding, 'Find out which is right; a drill with the roster tells.');
   }
-  if ((roster.unlisted ?? 0) > 0) {
-    const finding = `${roster.unlisted ?? 0} shares are not in the roster`;
+  if (roster.shares.length < roster.threshold) {
+    const finding = `the roster has only ${roster.shares.length} of the ${roster.threshold} shares that are needed`;
     return failed('roster', finding, mend);
   }
   return passed('roster', `the roster fits: ${own}, generation ${roster.generation}`);
+}
+
+/** A custodian who has left cannot enroll, and the rotation that replaces the share must not wait for that. */
+function unlistedNotice({ roster }: PreflightRun): readonly Finding[] {
+  const count = roster?.unlisted ?? 0;
+  if (count === 0) return [];
+  const shares = counted(count, 'share is', 'shares are');
+  return [notice('roster', `${shares} not in the roster and cannot be used here. Rotate the shares if one is lost.`)];
 }
 
 const FINDING = 'ssh-keys';

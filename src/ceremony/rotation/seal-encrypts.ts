@@ -1,5 +1,6 @@
+import { randomUUID } from 'node:crypto';
 import type { Session } from '../../vault/peer.ts';
-import { failed, type Finding, passed } from '../findings.ts';
+import { failed, type Finding, notice, passed } from '../findings.ts';
 
 const CODE = 'seal-encrypts';
 
@@ -7,23 +8,30 @@ const CODE = 'seal-encrypts';
 export const MEND_SEAL =
   'Bring back the HSM or key service that its seal lacks. Where one of several HSMs stays away, lower encrypt_min in the seal stanza, never below the threshold, and restart the peers one by one.';
 
+type SealTrial =
+  | { readonly result: 'encrypts' }
+  /** `why` is in the server's words. */
+  | { readonly result: 'fails' | 'unknown'; readonly why: string };
+
 /**
- * Why the seal of a server on Raft storage encrypts nothing at present, in the server's words; undefined where it does, or
- * where that is not to be seen. Decryption may work: several HSMs can open a server that cannot encrypt without all.
+ * Has the seal of a server on Raft storage encrypt a value now. This says nothing about decryption: several HSMs can
+ * open a server that cannot encrypt without all of them, and a replaced key encrypts but opens nothing.
  */
-export async function whySealFails(session: Session): Promise<string | undefined> {
-  // The question that a new peer begins to join with. The server encrypts its answer, and keeps nothing.
-  const body = { server_id: 'quorate' };
+export async function trySealEncryption(session: Session): Promise<SealTrial> {
+  // The first request of a joining peer. Vault caches the encrypted challenge by id, and would answer a known id
+  // without its seal (2.0.1).
+  const body = { server_id: `quorate-${randomUUID()}` };
   const { status, errors } = await session
     .inNamespace('')
     .request('POST', 'sys/storage/raft/bootstrap/challenge', body);
-  return status === 500 ? errors.join('; ') : undefined;
+  if (status === 200) return { result: 'encrypts' };
+  return { result: status === 500 ? 'fails' : 'unknown', why: errors.join('; ') || `status ${status}` };
 }
 
 /** That a rotation under a seal of its own will not fail at its end, when people have given their shares. */
 export async function sealEncrypts(session: Session): Promise<Finding> {
-  const why = await whySealFails(session);
-  if (why === undefined) return passed(CODE, 'the seal encrypts');
-  const finding = `the seal of ${session.peer.name} does not encrypt: ${why}`.slice(0, 390);
-  return failed(CODE, finding, MEND_SEAL);
+  const trial = await trySealEncryption(session);
+  if (trial.result === 'encrypts') return passed(CODE, 'the seal encrypts');
+  if (trial.result === 'unknown') return notice(CODE, `Not checked whether the seal encrypts: ${trial.why}`);
+  return failed(CODE, `the seal of ${session.peer.name} does not encrypt: ${trial.why}`, MEND_SEAL);
 }

@@ -11,7 +11,7 @@ import { currentAttempt } from './attempt.ts';
 import { mustBeUnderWay, type Plan } from './plan.ts';
 import { haveDone, note } from '../acts.ts';
 import { readSnapshot } from '../../vault/raft-snapshot.ts';
-import { MEND_SEAL, whySealFails } from './seal-encrypts.ts';
+import { MEND_SEAL, trySealEncryption } from './seal-encrypts.ts';
 
 const NAMES = 1000;
 
@@ -127,15 +127,15 @@ async function assertWhole(path: string, session: Session): Promise<void> {
   } catch (error) {
     if (!isQuorateError(error, 'file-invalid')) throw error;
     const { name } = session.peer;
-    const why = await whySealFails(session);
-    if (why === undefined) {
+    const trial = await trySealEncryption(session);
+    if (trial.result !== 'fails') {
       throw new QuorateError('server-response', `${name} sent a snapshot that is not whole`, {
         hint: `The log of ${name} may say why. Then try again.`,
       });
     }
     throw new QuorateError(
       'preflight-failed',
-      `${name} sends no whole snapshot, as its seal does not encrypt: ${why}`,
+      `${name} sends no whole snapshot, as its seal does not encrypt: ${trial.why}`,
       { hint: MEND_SEAL },
     );
   }

@@ -4,6 +4,7 @@ import { giveShare } from '../quorum/give.ts';
 import type { Answer } from '../quorum/operation.ts';
 import { named, type Target } from './target.ts';
 import { assertFault } from '../../core/errors.ts';
+import { SealFailure } from '../../vault/seal-failure.ts';
 
 /**
  * Gives one share to one peer, and takes over what came of it: a peer that fails does not stop the others.
@@ -22,6 +23,7 @@ export async function giveToPeer(run: Run, target: Target, given: Given): Promis
     await run.record({ event: 'share.refused', reason: error.code, peer: unseal.peer });
     target.state = 'away';
     target.why = error.message;
+    if (error instanceof SealFailure) target.cause = 'seal-failure';
     run.people.say(`  ${named(unseal.peer, error.message)}. The others go on.`);
     return false;
   }

@@ -1,5 +1,6 @@
 import { assertFault } from '../../core/errors.ts';
 import type { Peer, SealStatus } from '../../vault/peer.ts';
+import { SealFailure } from '../../vault/seal-failure.ts';
 import type { Answer, QuorumOperation, QuorumStatus } from '../quorum/operation.ts';
 import { type Share, shareText } from '../share.ts';
 
@@ -62,6 +63,8 @@ export class PeerUnseal implements QuorumOperation {
       });
     } catch (error) {
       assertFault(error);
+      // The progress is back at 0 then, which would be taken for wrong shares.
+      if (error instanceof SealFailure) throw error;
       if (error.code !== 'shares-wrong') {
         // It may say why it cannot open though the shares are right.
         const hint = error.code === 'server-error' && error.hint !== undefined ? `. ${error.hint}` : '';

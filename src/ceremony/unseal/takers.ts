@@ -3,7 +3,7 @@ import type { Peer } from '../../vault/peer.ts';
 import type { Run } from '../kind.ts';
 import { leadingServer } from '../leadership.ts';
 import { lookUntil } from '../look-until.ts';
-import { describeState, isOpen, type PeerSurvey, surveyCluster } from '../survey.ts';
+import { describeState, isOpen, isRemoved, type PeerSurvey, surveyCluster } from '../survey.ts';
 import type { Left, SealedPeer } from './target.ts';
 
 /**
@@ -15,7 +15,7 @@ const POLL = 500;
 
 interface Takers {
   readonly sealed: readonly SealedPeer[];
-  /** Without an answer, or with nothing to unseal; they are asked again. */
+  /** Without an answer, with nothing to unseal, or removed from the cluster; they are asked again. */
   readonly away: readonly { readonly peer: Peer; readonly why: string }[];
 }
 
@@ -33,10 +33,10 @@ export async function takersOf(
     const takes = ({ state }: PeerSurvey): boolean => state === 'sealed' || (joining && state === 'uninitialised');
     return {
       sealed: surveys.flatMap((one) =>
-        takes(one) && one.seal !== undefined ? [{ peer: one.peer, seal: one.seal }] : [],
+        takes(one) && !isRemoved(one) && one.seal !== undefined ? [{ peer: one.peer, seal: one.seal }] : [],
       ),
       away: surveys.flatMap((survey) =>
-        survey.state === 'unreachable' || survey.state === 'uninitialised'
+        survey.state === 'unreachable' || survey.state === 'uninitialised' || isRemoved(survey)
           ? [{ peer: survey.peer, why: describeState(survey) }]
           : [],
       ),

@@ -24,6 +24,8 @@ export interface Target {
   why?: string | undefined;
   /** With `away`: it wants another n or threshold. */
   otherShares?: boolean | undefined;
+  /** With `away`: it is not asked again. */
+  cause?: Left['cause'];
   /** With `opening`: whether the peer's answer to the last share was read, or only looks like it. */
   answered?: boolean;
 }
@@ -34,6 +36,8 @@ export interface Left {
   readonly why: string;
   /** It wants another n or threshold than the others, and was given nothing. */
   readonly otherShares?: boolean | undefined;
+  /** No shares can unseal it: its auto-unseal seal does not decrypt, or it was removed from the Raft cluster. */
+  readonly cause?: 'seal-failure' | 'removed' | undefined;
 }
 
 export function newTarget(peer: Peer, seal: Sealing, options: UnsealingOptions): Target {

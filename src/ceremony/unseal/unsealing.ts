@@ -63,7 +63,12 @@ export async function unsealPeers(
   }
   return targets
     .filter(({ state }) => state !== 'unsealed')
-    .map((one) => ({ peer: one.peer.name, why: one.why ?? `sealed ${describe(one)}`, otherShares: one.otherShares }));
+    .map((one) => ({
+      peer: one.peer.name,
+      why: one.why ?? `sealed ${describe(one)}`,
+      otherShares: one.otherShares,
+      cause: one.cause,
+    }));
 }
 
 async function collect(run: Run, attempt: Attempt): Promise<void> {

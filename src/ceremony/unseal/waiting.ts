@@ -1,7 +1,7 @@
 import type { Peer, SealStatus } from '../../vault/peer.ts';
 import type { Run } from '../kind.ts';
 import { lookUntil } from '../look-until.ts';
-import { sealOf } from '../survey.ts';
+import { REMOVED, sealOf } from '../survey.ts';
 import { names, type Target, type Wants } from './target.ts';
 
 /** Milliseconds that a Raft peer may take to join once the first is unsealed; a slow disk may need them. */
@@ -13,9 +13,14 @@ const UNANSWERED_TIMEOUT = 15_000;
 
 /** Asks a peer again that was away. @returns whether it is there, sealed, and needs its shares from the start. */
 export async function lookAgain(run: Run, target: Target, wants: Wants = () => undefined): Promise<boolean> {
-  if (target.state !== 'away') return false;
+  if (target.state !== 'away' || target.cause !== undefined) return false;
   const seal = await look(run, target.peer);
   if (seal?.initialised !== true) return false;
+  if (seal.removed === true) {
+    target.why = REMOVED;
+    target.cause = 'removed';
+    return false;
+  }
   const odd = seal.sealed ? wants(seal) : undefined;
   if (odd !== undefined) {
     target.why = odd;

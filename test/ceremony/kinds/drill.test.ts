@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, expect, it } from 'vitest';
-import { eventsOf, faultsOf } from '../../support/completion.ts';
+import { eventsOf, faultsOf, notesOf } from '../../support/completion.ts';
 import { codeOf } from '../../support/errors.ts';
 import { rosterOf } from '../../support/quorum-ceremony.ts';
 import { QuorumServers } from '../../support/quorum-server.ts';
@@ -31,6 +31,17 @@ it('a drill refuses a mistyped share, a duplicate, and then takes the right ones
   expect(nonces).toHaveLength(4);
   for (const [lock, nonce] of nonces as [unknown, unknown][]) expect(lock).toMatchObject({ nonce });
   expect(ceremony.refused.map(({ code }) => code)).toEqual(['share-unknown', 'share-duplicate']);
+});
+
+it('a drill needs only a threshold of shares in the roster', async () => {
+  const full = rosterOf(servers);
+  const enrolled = (count: number): Partial<RotationTest> => ({
+    roster: { ...full, shares: full.shares.slice(0, count), unlisted: full.shares.length - count },
+  });
+  expect(await codeOf((await prepare(enrolled(1))).start())).toBe('preflight-failed');
+  const { folder } = await (await prepare(enrolled(2))).start();
+  expect(await faultsOf(folder)).toEqual([]);
+  expect(await notesOf(folder)).toContainEqual(expect.stringContaining('1 share is not in the roster'));
 });
 
 it('a drill cancels what it started when nobody gives another share, and can be resumed', async () => {

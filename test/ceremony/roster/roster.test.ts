@@ -166,6 +166,11 @@ describe('admitShare', () => {
     expect(codeOf(() => admitShare(sample(...which), options))).toBe(code);
   });
 
+  test('names the option that takes an earlier share, which a restored snapshot needs', () => {
+    const hint = expect.stringContaining('--unlisted-share') as string;
+    expect(() => admitShare(sample(1, 1), { roster })).toThrow(expect.objectContaining({ hint }) as Error);
+  });
+
   test('names whose share it is', () => {
     expect(() => admitShare(sample(1, 2), { roster, expectedHolder: 'Alice Example' })).toThrow(
       "Bo Example's share, not Alice Example's. Not sent.",

@@ -4,6 +4,7 @@ import type { CeremonySetting } from '../../engine.ts';
 import type { Roster } from '../../roster/schema.ts';
 import type { CeremonyLogin, Context } from '../../../cli/context.ts';
 import { assertFault, QuorateError } from '../../../core/errors.ts';
+import { isSameAddress } from '../../../vault/address.ts';
 import type { ConnectedCluster } from '../../../cli/connect-cluster.ts';
 
 /** Where a ceremony works: a cluster, or a namespace of it with a seal of its own. */
@@ -29,7 +30,7 @@ export async function ceremonyPlace(
     },
     login: (peer) => entered.login(peer),
     enter: (inner) => ceremonyPlace(context, cluster, inner, logIn),
-    ...(await loadRosters(context, name)),
+    ...(await loadRosters(context, name, await findDescription(context, cluster, namespace))),
   };
 }
 
@@ -78,10 +79,28 @@ export async function refuseWithoutSeal({ cluster }: Place, signal: AbortSignal)
   if (hopeless !== undefined) throw hopeless;
 }
 
-/** A place's roster, and those of all others in quorate.yaml, whose shares are then called by their name. */
+/** For servers that are named by address: the name of the place in quorate.yaml that has these addresses too. */
+async function findDescription(
+  context: Context,
+  { config, peers }: ConnectedCluster,
+  namespace: string | undefined,
+): Promise<string | undefined> {
+  if (config !== undefined) return undefined;
+  const [name] =
+    Object.entries((await context.config())?.clusters ?? {}).find(([, described]) =>
+      peers.every(({ address }) => described.peers.some((peer) => isSameAddress(peer.address, address))),
+    ) ?? [];
+  return name === undefined ? undefined : placeName(name, namespace);
+}
+
+/**
+ * A place's roster, and those of all others in quorate.yaml, whose shares are then called by their name.
+ * @param alias another name of the same place: its shares are not foreign.
+ */
 export async function loadRosters(
   context: Context,
   name: string,
+  alias?: string,
 ): Promise<{ roster?: Roster; otherRosters: readonly Roster[] }> {
   const clusters = Object.entries((await context.config())?.clusters ?? {});
   const files = clusters.flatMap(([key, { roster, namespaces }]) => [
@@ -95,7 +114,7 @@ export async function loadRosters(
     const { loadRoster } = await import('../../roster/roster.ts');
     const loaded = await loadRoster(file);
     if (key === name) own = loaded;
-    else otherRosters.push(loaded);
+    else if (key !== alias) otherRosters.push(loaded);
   }
   return { otherRosters, ...defined({ roster: own }) };
 }

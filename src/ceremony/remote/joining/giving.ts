@@ -1,5 +1,6 @@
 import { QuorateError, rethrowBug } from '../../../core/errors.ts';
 import type { Peer, SealStatus, Session } from '../../../vault/peer.ts';
+import { SealFailure } from '../../../vault/seal-failure.ts';
 import { withActive } from '../../leadership.ts';
 import type { Answer, Made, QuorumOperation } from '../../quorum/operation.ts';
 import { ServerOperation } from '../../quorum/server-operation.ts';
@@ -137,8 +138,12 @@ async function unsealOne(peer: Peer, share: Share): Promise<Said> {
   }
   if (!seal.sealed) return { ...refused, why: OPEN };
   const operation = new PeerUnseal(peer, seal);
-  const answer = await operation.give(share);
-  return saidOf(operation, answer, operation.seal.nonce);
+  try {
+    return saidOf(operation, await operation.give(share), operation.seal.nonce);
+  } catch (error) {
+    if (!(error instanceof SealFailure)) throw error;
+    return { ...refused, why: shortened(error.message) };
+  }
 }
 
 /** No receipt is signed for what the servers can still be asked. */

@@ -1,0 +1,67 @@
+import { isLeaderless, isOpen, isRemoved, type PeerSurvey, REMOVED } from '../survey.ts';
+
+/** A reason why a cluster or a peer does not serve requests, with the next step. */
+export interface Remark {
+  readonly code: 'no-active-node' | 'no-quorum' | 'removed' | 'uninitialised' | 'auto-unseal';
+  readonly text: string;
+}
+
+/** The API does not say whether such a peer was sealed by an operator or has lost its key service. */
+export const AUTO_UNSEAL_ADVICE =
+  'An auto-unseal server that was sealed by an operator stays sealed until it gets recovery shares (quorate unseal) or ' +
+  'is restarted. If it has been sealed since it started, its HSM or key service is failing: check its log, and do not ' +
+  'restart any peer that is still unsealed.';
+
+/** The next step for peers without data in a cluster that was initialised. */
+export const adviseOnEmpty = (names: readonly string[]): string =>
+  `Do not initialise ${names.join(', ')}: that would make another cluster. An empty server joins an unsealed one by the ` +
+  'retry_join in its configuration, or with `operator raft join`, and is unsealed then.';
+
+/** The next step for peers that were removed. */
+export const adviseOnRemoved = (names: readonly string[]): string =>
+  `Delete ${names.join(', ')} from quorate.yaml. To bring a removed peer back, start it with an empty data folder and ` +
+  'let it join the cluster.';
+
+/**
+ * Explains the states of the peers where they do not speak for themselves.
+ * @param options.isWhole the surveys are of all peers of the cluster.
+ */
+export function diagnoseCluster(surveys: readonly PeerSurvey[], { isWhole }: { readonly isWhole: boolean }): Remark[] {
+  const namesOf = (test: (survey: PeerSurvey) => boolean): string[] =>
+    surveys.filter(test).map(({ peer }) => peer.name);
+  const remarks = diagnoseLeadership(surveys, isWhole);
+  const removed = namesOf(isRemoved);
+  if (removed.length > 0) {
+    remarks.push({ code: 'removed', text: `${removed.join(', ')}: ${REMOVED}. ${adviseOnRemoved(removed)}` });
+  }
+  const empty = namesOf(({ state }) => state === 'uninitialised');
+  if (empty.length > 0 && surveys.some(({ seal }) => seal?.initialised === true)) {
+    remarks.push({ code: 'uninitialised', text: adviseOnEmpty(empty) });
+  }
+  const isAutoSealed = (survey: PeerSurvey): boolean =>
+    survey.state === 'sealed' &&
+    survey.seal?.type !== 'shamir' &&
+    survey.seal?.migration !== true &&
+    !isRemoved(survey);
+  if (surveys.some(isAutoSealed)) remarks.push({ code: 'auto-unseal', text: AUTO_UNSEAL_ADVICE });
+  return remarks;
+}
+
+/** Standbys go on naming an active node that is gone, so the peers' own states count where all of them were asked. */
+function diagnoseLeadership(surveys: readonly PeerSurvey[], isWhole: boolean): Remark[] {
+  const members = surveys.filter((survey) => !isRemoved(survey));
+  const open = members.filter(isOpen);
+  if (open.length === 0 || open.some(({ state }) => state === 'active')) return [];
+  const haveAllAnswered = isWhole && members.length > 1 && members.every(({ state }) => state !== 'unreachable');
+  if (!haveAllAnswered && !isLeaderless(members)) return [];
+  const majority = Math.floor(members.length / 2) + 1;
+  if (isWhole && open.length < majority && open.every(({ seal }) => seal?.storageType === 'raft')) {
+    const text =
+      `The cluster does not serve requests: Raft needs ${majority} of its ${members.length} peers unsealed. Start and ` +
+      'unseal the others. If their disks are lost, follow "A server lost its disk" in docs/recovery.md.';
+    return [{ code: 'no-quorum', text }];
+  }
+  const text =
+    'No peer leads: until one does, other commands wait. An election takes some seconds. If it lasts, see the logs of the servers.';
+  return [{ code: 'no-active-node', text }];
+}

@@ -1,0 +1,45 @@
+import { assertFault, QuorateError } from '../../../core/errors.ts';
+import type { Peer } from '../../../vault/peer.ts';
+import { SEAL_FAILURE_HINT } from '../../../vault/seal-failure.ts';
+import type { Run } from '../../kind.ts';
+import { withLogin } from '../../leadership.ts';
+import { trySealEncryption } from '../../rotation/seal-encrypts.ts';
+import type { PeerSurvey } from '../../survey.ts';
+
+const OVERRIDE = 'quorate seal --without-quorum';
+
+/**
+ * Has the seal of an auto-unseal cluster encrypt a value. Without its HSM or key service, the memory of the unsealed peers
+ * has the last usable copy of the keys.
+ * @returns the name of the peer that was asked.
+ * @throws QuorateError `preflight-failed` when the seal fails or cannot be tested.
+ */
+export async function assertSealAnswers(run: Run, surveys: readonly PeerSurvey[]): Promise<string> {
+  const active = surveys.find(({ state }) => state === 'active');
+  if (active === undefined) throw untested('there is no active node');
+  const { peer, seal } = active;
+  const storage = seal?.storageType ?? '';
+  if (storage !== '' && storage !== 'raft') throw untested(`the test needs Raft storage, and this is ${storage}`);
+  const trial = await tryOn(run, peer);
+  if (trial.result === 'encrypts') return peer.name;
+  if (trial.result === 'unknown') throw untested(trial.why);
+  throw new QuorateError(
+    'preflight-failed',
+    `nothing was sealed, because the seal of ${peer.name} does not work and could not unseal it again: ${trial.why}`,
+    { hint: `${SEAL_FAILURE_HINT} To seal it at the risk of losing its data: ${OVERRIDE}` },
+  );
+}
+
+/** A key service that does not answer makes the request time out. */
+function tryOn(run: Run, peer: Peer): ReturnType<typeof trySealEncryption> {
+  return withLogin(run, peer, trySealEncryption).catch((error: unknown) => {
+    assertFault(error);
+    throw untested(error.message);
+  });
+}
+
+function untested(why: string): QuorateError {
+  return new QuorateError('preflight-failed', `nothing was sealed, because the seal could not be tested: ${why}`, {
+    hint: `Check that the HSM or key service is available and has the key. Then run: ${OVERRIDE}`,
+  });
+}

@@ -1,0 +1,20 @@
+import { QuorateError } from '../core/errors.ts';
+import type { Reply } from './peer.ts';
+
+/** What to do, and what not to do, when the HSM or key service of an auto-unseal seal fails. */
+export const SEAL_FAILURE_HINT =
+  'Do not restart or seal any peer that is still unsealed. Restore access to the HSM or key service and its key, as the seal stanza names them.';
+
+/** A server could not check recovery shares, because its auto-unseal seal does not decrypt. The shares may be right. */
+export class SealFailure extends QuorateError {}
+
+/**
+ * Recognises the answer to the last recovery share when the seal fails. It has status 400 and starts with `invalid key`,
+ * like the answer to wrong shares (OpenBao 2.7.2, Vault 2.0.1).
+ */
+export function findSealFailure(peer: string, { errors }: Pick<Reply, 'errors'>): SealFailure | undefined {
+  const [, cause] = /recovery key.*?failed to decrypt encrypted stored keys:? *(.*)/s.exec(errors.join('; ')) ?? [];
+  if (cause === undefined) return undefined;
+  const message = `${peer} cannot check the recovery shares, because its seal does not decrypt: ${cause}`;
+  return new SealFailure('server-error', message, { hint: SEAL_FAILURE_HINT });
+}
