@@ -52,16 +52,20 @@ function diagnoseLeadership(surveys: readonly PeerSurvey[], isWhole: boolean): R
   const members = surveys.filter((survey) => !isRemoved(survey));
   const open = members.filter(isOpen);
   if (open.length === 0 || open.some(({ state }) => state === 'active')) return [];
-  const haveAllAnswered = isWhole && members.length > 1 && members.every(({ state }) => state !== 'unreachable');
-  if (!haveAllAnswered && !isLeaderless(members)) return [];
+  const isCertain = isLeaderless(members);
+  if (!isCertain && !(isWhole && members.length > 1)) return [];
+  const caveat =
+    !isCertain && members.some(({ state }) => state === 'unreachable')
+      ? ' This does not apply if the unreachable peers are running, and only this machine cannot reach them.'
+      : '';
   const majority = Math.floor(members.length / 2) + 1;
   if (isWhole && open.length < majority && open.every(({ seal }) => seal?.storageType === 'raft')) {
     const text =
       `The cluster does not serve requests: Raft needs ${majority} of its ${members.length} peers unsealed. Start and ` +
       'unseal the others. If their disks are lost, follow "A server lost its disk" in docs/recovery.md.';
-    return [{ code: 'no-quorum', text }];
+    return [{ code: 'no-quorum', text: `${text}${caveat}` }];
   }
   const text =
     'No peer leads: until one does, other commands wait. An election takes some seconds. If it lasts, see the logs of the servers.';
-  return [{ code: 'no-active-node', text }];
+  return [{ code: 'no-active-node', text: `${text}${caveat}` }];
 }

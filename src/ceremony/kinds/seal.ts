@@ -43,7 +43,9 @@ export const seal: Kind<SealScript> = {
         code: 'reachable',
         ok: mute.length < surveys.length,
         finding: `${surveys.length - mute.length} of ${surveys.length} peers answer`,
-        ...(mute.length < surveys.length ? {} : { mend: 'Stop the servers: they are sealed when they start again.' }),
+        ...(mute.length < surveys.length
+          ? {}
+          : { mend: 'Stop the servers, and leave those with auto-unseal stopped.' }),
       },
       ...byHandNotice(countStandbysToStop(surveys)),
       ...(await liveFindings(answering(run, surveys), surveys)),
@@ -71,11 +73,10 @@ function unlessSealed(step: Step): Step {
   return {
     ...step,
     async done(run) {
-      return (await allSealed(run)) || step.done(run);
+      return (await allSealed(run)) || (hasActive(await surveyCluster(run)) && step.done(run));
     },
     async run(run) {
-      const surveys = await surveyCluster(run);
-      if (surveys.some(({ state }) => state === 'active')) {
+      if (hasActive(await surveyCluster(run))) {
         await step.run(run);
         return;
       }
@@ -91,9 +92,8 @@ function quorumStep(script: SealScript): Step {
       ? 'somebody confirms that nobody has shown that they can unseal again'
       : 'enough custodians show their shares; the roster proves them here, and nothing is sent',
     who: script['without-quorum'] ? 'administrator' : 'custodians',
-    // Until sealing has begun, resuming tests an auto-unseal seal again: the key service may have failed meanwhile.
+    // Resuming tests an auto-unseal seal again: the key service may have failed meanwhile.
     done: (run) =>
-      run.events.some((one) => one.event === 'step.started' && one.id === 'seal') ||
       checksOf(run.events, QUORUM).some(({ facts }) => facts?.['shown'] !== undefined) ||
       run.events.some((one) => one.event === 'exception' && one.expected === WITHOUT),
     run: (run) => (script['without-quorum'] ? goWithout(run) : proveUnsealable(run)),
@@ -104,11 +104,18 @@ function quorumStep(script: SealScript): Step {
 async function proveUnsealable(run: Run): Promise<void> {
   const surveys = await surveyCluster(run);
   if (!surveys.some(({ seal: status }) => status !== undefined && status.type !== 'shamir')) return showShares(run);
-  if (!surveys.some(isOpen)) return run.record({ event: 'note', text: 'no peer is unsealed; the seal was not tested' });
+  const hasBegun = run.events.some((one) => one.event === 'step.started' && one.id === 'seal');
+  // Vault leaves standbys that are too few to elect an active node, which the test needs.
+  if (!surveys.some(isOpen) || (hasBegun && !hasMajority(surveys) && !hasActive(surveys))) {
+    return run.record({ event: 'note', text: 'the cluster is out of service already; the seal was not tested' });
+  }
   const peer = await assertSealAnswers(run, surveys);
   const finding = `the auto-unseal seal of ${peer} has encrypted a test value; decryption was not tested`;
   await run.record({ event: 'check', code: QUORUM, ok: true, finding });
 }
+
+const hasActive = (surveys: readonly PeerSurvey[]): boolean => surveys.some(({ state }) => state === 'active');
+const hasMajority = (surveys: readonly PeerSurvey[]): boolean => surveys.filter(isOpen).length > surveys.length / 2;
 
 const WITHOUT = 'an unseal quorum at hand';
 

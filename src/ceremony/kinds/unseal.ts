@@ -267,7 +267,8 @@ function stale(left: readonly Left[]): string {
   const servers = odd.length === 1 ? 'its server' : 'their servers';
   return (
     `If the shares were rotated since ${odd.join(', ')} started, restart ${servers} first. ` +
-    'If the roster is older than the shares, resume the ceremony that made them, or give them with --unlisted-share. '
+    'If the roster is older than the shares, resume the ceremony that made them, or give them with --unlisted-share. ' +
+    'That option also takes the earlier shares that a restored snapshot needs. '
   );
 }
 

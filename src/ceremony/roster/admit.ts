@@ -69,7 +69,7 @@ function byRoster(roster: Roster, share: Share, options: AdmitOptions): Admissio
       'share-generation',
       `${holder}'s share of generation ${generation}; ${roster.cluster} is at generation ${roster.generation}. Not sent.`,
       {
-        hint: 'Take the share that was issued at the last rotation. A server that was restored from an earlier snapshot needs the earlier shares: quorate unseal and root-token take them with --unlisted-share.',
+        hint: 'Take the share that was issued at the last rotation. A server that was restored from an earlier snapshot needs the earlier shares: quorate unseal and root-token take them with --unlisted-share, after a confirmation at a terminal.',
       },
     );
   }

@@ -4,7 +4,8 @@ import type { Session } from '../../vault/peer.ts';
 import type { PreflightRun } from '../kind.ts';
 import { clocksAgree, liveFindings, oneLeader, reachable, sameVersion, withinPolicy } from '../preflight.ts';
 import { shareCount } from '../roster/schema.ts';
-import { describeState, type PeerSurvey, surveyCluster } from '../survey.ts';
+import { adviseOnRemoved } from '../cluster/diagnosis.ts';
+import { describeState, isRemoved, type PeerSurvey, surveyCluster } from '../survey.ts';
 import { RotationOperation, type RotationPurpose } from './operation.ts';
 import { payloadOf } from '../../vault/responses.ts';
 import type { OperationStatus } from '../quorum/answers.ts';
@@ -88,7 +89,9 @@ function unsealed(surveys: readonly PeerSurvey[]): Finding[] {
     failed(
       'unsealed',
       `${survey.peer.name} is ${describeState(survey)}`,
-      'Unseal it first: a peer that is sealed through a rotation opens only with the old shares afterwards.',
+      isRemoved(survey)
+        ? adviseOnRemoved([survey.peer.name])
+        : 'Unseal it first: a peer that is sealed through a rotation opens only with the old shares afterwards.',
     ),
   );
 }
@@ -166,7 +169,11 @@ function rosterFits(run: PreflightRun, purpose: RotationPurpose, status: Operati
   }
   if (server !== own) {
     const finding = `the roster says ${own}, the servers say ${server}`;
-    return failed('roster', finding, 'Find out which is right; a drill with the roster tells.');
+    return failed(
+      'roster',
+      finding,
+      'Use the roster of the shares that the servers have now: after a restore, that from the time of the snapshot.',
+    );
   }
   if (roster.shares.length < roster.threshold) {
     const finding = `the roster has only ${roster.shares.length} of the ${roster.threshold} shares that are needed`;

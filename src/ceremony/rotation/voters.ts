@@ -32,6 +32,8 @@ const autopilot = v.object({
 export type Autopilot = v.InferOutput<typeof autopilot>;
 
 const MEND = 'Wait until it has caught up: a rotation with a lagging peer can leave it on the old shares.';
+const MEND_MEMBERS =
+  'Compare quorate.yaml with `operator raft list-peers`: add the missing peers, and delete those that were removed.';
 
 /**
  * Whether Raft could lose a peer and nothing of what is written next: every voter healthy, heard within 10 s and at the
@@ -61,8 +63,9 @@ export async function votersHealthy(
     state = next;
     faults = voterFaults(state, start, run.cluster.peers.length);
   }
-  if (faults.length > 0) return faults.map((finding) => failed(VOTERS, finding, MEND));
   const count = Object.keys(state.servers).length;
+  const mend = count === run.cluster.peers.length ? MEND : MEND_MEMBERS;
+  if (faults.length > 0) return faults.map((finding) => failed(VOTERS, finding, mend));
   return [
     passed(VOTERS, `${count} healthy voters, failure tolerance ${state.failure_tolerance}, all at index ${start}`),
   ];

@@ -18,7 +18,8 @@ it.each([
   ['a sealed cluster', [sealed, sealed, sealed], []],
   ['an election', [standby, standby, standby], ['no-active-node']],
   ['standbys that still name the previous active node', [following, following, following], ['no-active-node']],
-  ['an active node that only this machine cannot reach', [down, following, following], []],
+  ['an active node that is unreachable', [down, following, following], ['no-active-node']],
+  ['a standby that still names an active node that is down', [down, following, down], ['no-quorum']],
   ['a majority that is down', [standby, down, down], ['no-quorum']],
   ['a majority that is sealed', [following, sealed, sealed], ['no-quorum']],
   ['storage without a quorum', [survey('standby', { storageType: 'consul' }), sealed, sealed], ['no-active-node']],
@@ -29,6 +30,13 @@ it.each([
   ['a seal migration', [active, survey('sealed', { type: 'transit', migration: true })], []],
 ])('diagnoses %s', (_name, surveys, codes) => {
   expect(diagnoseCluster(surveys, { isWhole: true }).map(({ code }) => code)).toEqual(codes);
+});
+
+it('allows for an active node that only this machine cannot reach', () => {
+  const describe = (surveys: readonly PeerSurvey[]): string | undefined =>
+    diagnoseCluster(surveys, { isWhole: true })[0]?.text;
+  expect(describe([down, following, following])).toContain('only this machine');
+  expect(describe([down, standby, standby])).not.toContain('only this machine');
 });
 
 it('draws no conclusion about the quorum from a part of the peers', () => {

@@ -94,6 +94,34 @@ describe('an auto-unseal cluster', () => {
   });
 });
 
+itOn('vault')(
+  'tests the seal again when an unfinished seal is resumed, and completes it without a quorum',
+  async () => {
+    const KEY = 'resumed';
+    const live = await autoUnsealed(3, { seal: await transitSeal(KEY) });
+    await mountLockStore(live);
+    const desk = await createDesk(live, 'recovery');
+    const findUnsealed = async (): Promise<number[]> =>
+      (await standings(live)).flatMap((standing, index) => (standing?.sealed === false ? [index] : []));
+    // Without a terminal nobody stops the last standby.
+    expect(errorCode(await desk.run('seal'))).toBe('not-ready');
+    const { folder } = await lastRecord(desk.folder);
+    expect((await desk.run('unseal', ...desk.shares)).status).toBe(0);
+    await waitUntil('a peer is active', () => leaderIndex(live.cluster));
+
+    const keys = await keyService();
+    await keys.allow(KEY);
+    expect(errorCode(await desk.run('ceremony', 'resume', folder))).toBe('preflight-failed');
+    expect(await findUnsealed()).toHaveLength(3);
+
+    await keys.allow(KEY, 'encrypt', 'decrypt');
+    expect(errorCode(await desk.run('ceremony', 'resume', folder))).toBe('not-ready');
+    for (const index of await findUnsealed()) await live.cluster.kill(index);
+    expect((await desk.run('ceremony', 'resume', folder)).status).toBe(0);
+    await live.cluster.remove();
+  },
+);
+
 itOn('vault')('gives no share to a peer that was removed', async () => {
   const live = await initialisedCluster({ peers: 3, voters: true });
   const { cluster, rootToken: token } = live;

@@ -145,6 +145,6 @@ function stillOpen(left: readonly { readonly peer: string; readonly why: string 
   return new QuorateError('not-ready', `not sealed: ${named}`.slice(0, 390), {
     hint:
       'In an emergency end the server process on that machine (systemctl stop, or kill -9): it is sealed when it ' +
-      'starts again. A server that cannot write its audit log cannot be sealed by a call, nor can a standby of HashiCorp Vault.',
+      'starts again, unless it has auto-unseal: then leave it stopped. A server that cannot write its audit log cannot be sealed by a call, nor can a standby of HashiCorp Vault.',
   });
 }
