@@ -7,7 +7,15 @@ import { PEER_FILES } from '../../../src/rehearsal/layout.ts';
 import { keyService, transitSeal } from '../../support/auto-seal.ts';
 import { autoUnsealed } from '../../support/auto-unseal.ts';
 import { makeChain } from '../../support/certificate-chain.ts';
-import { callPeer, initialisedCluster, leaderIndex, type LiveCluster, temporaryFolder } from '../../support/cluster.ts';
+import {
+  callPeer,
+  initialisedCluster,
+  leaderIndex,
+  type LiveCluster,
+  reseal,
+  temporaryFolder,
+  waitForAll,
+} from '../../support/cluster.ts';
 import { lastRecord, layDesk, rosterOf } from '../../support/desk.ts';
 import { at } from '../../support/http.ts';
 import { itOn } from '../../support/only-on.ts';
@@ -37,6 +45,19 @@ async function createDesk(live: LiveCluster, seal: 'shamir' | 'recovery' = 'sham
   };
 }
 
+/**
+ * A server that started uninitialised tries to unseal itself every 5 s until it finds itself unsealed, and would undo a
+ * seal in that time. After a restart its first attempt succeeds.
+ */
+async function startTransitCluster(peers: number, key: string): Promise<LiveCluster> {
+  const live = await autoUnsealed(peers, { seal: await transitSeal(key) });
+  await reseal(live);
+  await waitForAll(live.cluster, 'is unsealed', (status) => status['sealed'] === false);
+  await waitUntil('a peer is active', () => leaderIndex(live.cluster));
+  await mountLockStore(live);
+  return live;
+}
+
 async function fetchStatus({ run }: Desk): Promise<unknown> {
   return JSON.parse((await run('status', '--format', 'json')).stdout);
 }
@@ -51,8 +72,7 @@ describe('an auto-unseal cluster', () => {
     (await keyService()).allow(KEY, ...operations);
 
   beforeAll(async () => {
-    live = await autoUnsealed(1, { seal: await transitSeal(KEY) });
-    await mountLockStore(live);
+    live = await startTransitCluster(1, KEY);
     desk = await createDesk(live, 'recovery');
   });
 
@@ -94,33 +114,29 @@ describe('an auto-unseal cluster', () => {
   });
 });
 
-itOn('vault')(
-  'tests the seal again when an unfinished seal is resumed, and completes it without a quorum',
-  async () => {
-    const KEY = 'resumed';
-    const live = await autoUnsealed(3, { seal: await transitSeal(KEY) });
-    await mountLockStore(live);
-    const desk = await createDesk(live, 'recovery');
-    const findUnsealed = async (): Promise<number[]> =>
-      (await standings(live)).flatMap((standing, index) => (standing?.sealed === false ? [index] : []));
-    // Without a terminal nobody stops the last standby.
-    expect(errorCode(await desk.run('seal'))).toBe('not-ready');
-    const { folder } = await lastRecord(desk.folder);
-    expect((await desk.run('unseal', ...desk.shares)).status).toBe(0);
-    await waitUntil('a peer is active', () => leaderIndex(live.cluster));
+itOn('vault')('tests the seal again when a seal is resumed', async () => {
+  const KEY = 'resumed';
+  const live = await startTransitCluster(3, KEY);
+  const desk = await createDesk(live, 'recovery');
+  const findUnsealed = async (): Promise<number[]> =>
+    (await standings(live)).flatMap((standing, index) => (standing?.sealed === false ? [index] : []));
+  // Without a terminal nobody stops the last standby.
+  expect(errorCode(await desk.run('seal'))).toBe('not-ready');
+  const { folder } = await lastRecord(desk.folder);
+  expect((await desk.run('unseal', ...desk.shares)).status).toBe(0);
+  await waitUntil('a peer is active', () => leaderIndex(live.cluster));
 
-    const keys = await keyService();
-    await keys.allow(KEY);
-    expect(errorCode(await desk.run('ceremony', 'resume', folder))).toBe('preflight-failed');
-    expect(await findUnsealed()).toHaveLength(3);
+  const keys = await keyService();
+  await keys.allow(KEY);
+  expect(errorCode(await desk.run('ceremony', 'resume', folder))).toBe('preflight-failed');
+  expect(await findUnsealed()).toHaveLength(3);
 
-    await keys.allow(KEY, 'encrypt', 'decrypt');
-    expect(errorCode(await desk.run('ceremony', 'resume', folder))).toBe('not-ready');
-    for (const index of await findUnsealed()) await live.cluster.kill(index);
-    expect((await desk.run('ceremony', 'resume', folder)).status).toBe(0);
-    await live.cluster.remove();
-  },
-);
+  await keys.allow(KEY, 'encrypt', 'decrypt');
+  expect(errorCode(await desk.run('ceremony', 'resume', folder))).toBe('not-ready');
+  for (const index of await findUnsealed()) await live.cluster.kill(index);
+  expect((await desk.run('ceremony', 'resume', folder)).status).toBe(0);
+  await live.cluster.remove();
+});
 
 itOn('vault')('gives no share to a peer that was removed', async () => {
   const live = await initialisedCluster({ peers: 3, voters: true });
