@@ -57,7 +57,7 @@ export function readSealStatus(name: string, body: unknown, flavour: Flavour): S
     migration: it.flagIfAny('migration'),
     recoverySeal: it.flagIfAny('recovery_seal'),
     storageType: it.label('storage_type', /^[a-z][\w-]{0,40}$/) ?? '',
-    ...(it.flagIfAny('removed_from_cluster') ? { removed: true as const } : {}),
+    ...(it.claim('removed_from_cluster') === true ? { removed: true as const } : {}),
     ...defined({ clusterName, clusterId }),
   };
   it.settle(name, 'sys/seal-status');
