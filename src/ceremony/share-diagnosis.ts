@@ -18,7 +18,7 @@ export function diagnose(raw: Uint8Array, text: Uint8Array, options: { readonly 
 
 /** For a well-formed share of the other size: with an x-coordinate where the cluster has a single share, or the reverse. */
 export function diagnoseSize({ single }: { readonly single: boolean }): QuorateError {
-  const [message, hint] = single ? notSingle(33) : withoutX();
+  const [message, hint] = single ? notSingle() : withoutX();
   return new QuorateError('share-invalid', message, { hint });
 }
 
@@ -59,10 +59,9 @@ function misspelt(text: Uint8Array, length: number, single: boolean): readonly [
   const odd = [...text.entries()].filter(([, character]) => !isHex(character)).map(([index]) => index);
   // Mostly hexadecimal (base64 has a third of its characters there), so it was meant as that.
   if (odd.length <= 4 && length > 44) {
-    if (length === 66 || length === 64) {
-      const [first] = odd;
-      if (first !== undefined) return [`character ${first + 1} of ${length} is not hexadecimal`, ALIKE];
-      return single || length === 66 ? notSingle(length / 2) : withoutX();
+    const [first] = odd;
+    if ((length === 66 || length === 64) && first !== undefined) {
+      return [`character ${first + 1} of ${length} is not hexadecimal`, ALIKE];
     }
     return [`${length} hexadecimal characters, where a share has ${single ? '64' : '66'}`, COUNT];
   }
@@ -70,7 +69,6 @@ function misspelt(text: Uint8Array, length: number, single: boolean): readonly [
     const wrong = text.findIndex((character, index) => !isBase64(character) || (character === 0x3d && index < 43));
     if (wrong >= 0) return [`character ${wrong + 1} of 44 is not base64`, ALIKE];
     if (text[43] === 0x3d) return single ? ['character 43 of 44 is not one that base64 has there', ALIKE] : withoutX();
-    return notSingle(33);
   }
   return [`${length} characters, where a share has 66 hexadecimal or 44 base64 ones`, COUNT];
 }
@@ -82,9 +80,9 @@ function withoutX(): readonly [string, string] {
   ];
 }
 
-function notSingle(bytes: number): readonly [string, string] {
+function notSingle(): readonly [string, string] {
   return [
-    `${bytes} bytes, and the only share of a cluster has 32`,
+    '33 bytes, and the only share of a cluster has 32',
     'It is a share of another cluster, or of a time when this one had several shares.',
   ];
 }

@@ -73,7 +73,8 @@ function unlessSealed(step: Step): Step {
   return {
     ...step,
     async done(run) {
-      return (await allSealed(run)) || (hasActive(await surveyCluster(run)) && step.done(run));
+      const surveys = await surveyCluster(run);
+      return areAllSealed(surveys) || (hasActive(surveys) && step.done(run));
     },
     async run(run) {
       if (hasActive(await surveyCluster(run))) {
@@ -114,6 +115,7 @@ async function proveUnsealable(run: Run): Promise<void> {
   await run.record({ event: 'check', code: QUORUM, ok: true, finding });
 }
 
+const areAllSealed = (surveys: readonly PeerSurvey[]): boolean => surveys.every(({ state }) => state === 'sealed');
 const hasActive = (surveys: readonly PeerSurvey[]): boolean => surveys.some(({ state }) => state === 'active');
 const hasMajority = (surveys: readonly PeerSurvey[]): boolean => surveys.filter(isOpen).length > surveys.length / 2;
 
@@ -174,7 +176,7 @@ function sealStep(): Step {
     id: 'seal',
     title: 'every peer is sealed, and says so itself',
     who: 'administrator',
-    done: allSealed,
+    done: async (run) => areAllSealed(await surveyCluster(run)),
     async run(run) {
       const sessions = await openSessions(run);
       try {
@@ -188,11 +190,6 @@ function sealStep(): Step {
       }
     },
   };
-}
-
-async function allSealed(run: Run): Promise<boolean> {
-  const surveys = await surveyCluster(run);
-  return surveys.every(({ state }) => state === 'sealed');
 }
 
 /** A lock that stays can be taken over one day; a cluster that stays open in an emergency cannot be mended. */

@@ -31,8 +31,8 @@ const autopilot = v.object({
 
 export type Autopilot = v.InferOutput<typeof autopilot>;
 
-const MEND = 'Wait until it has caught up: a rotation with a lagging peer can leave it on the old shares.';
-const MEND_MEMBERS =
+const FIX_LAG = 'Wait until it has caught up: a rotation with a lagging peer can leave it on the old shares.';
+const FIX_MEMBERS =
   'Compare quorate.yaml with `operator raft list-peers`: add the missing peers, and delete those that were removed.';
 
 /**
@@ -64,8 +64,8 @@ export async function votersHealthy(
     faults = voterFaults(state, start, run.cluster.peers.length);
   }
   const count = Object.keys(state.servers).length;
-  const mend = count === run.cluster.peers.length ? MEND : MEND_MEMBERS;
-  if (faults.length > 0) return faults.map((finding) => failed(VOTERS, finding, mend));
+  const fix = count === run.cluster.peers.length ? FIX_LAG : FIX_MEMBERS;
+  if (faults.length > 0) return faults.map((finding) => failed(VOTERS, finding, fix));
   return [
     passed(VOTERS, `${count} healthy voters, failure tolerance ${state.failure_tolerance}, all at index ${start}`),
   ];

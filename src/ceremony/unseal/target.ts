@@ -74,7 +74,7 @@ export async function forgetShares(run: Run, targets: readonly { readonly peer: 
   }
 }
 
-export function names(targets: readonly Target[]): string {
+export function names(targets: readonly Pick<Target, 'peer'>[]): string {
   return targets.map(({ peer }) => peer.name).join(', ');
 }
 

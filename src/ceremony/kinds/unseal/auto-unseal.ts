@@ -2,14 +2,12 @@ import { QuorateError } from '../../../core/errors.ts';
 import { SEAL_FAILURE_HINT } from '../../../vault/seal-failure.ts';
 import { AUTO_UNSEAL_ADVICE } from '../../cluster/diagnosis.ts';
 import type { Run } from '../../kind.ts';
-import type { Left, SealedPeer } from '../../unseal/target.ts';
-
-const listNames = (peers: readonly SealedPeer[]): string => peers.map(({ peer }) => peer.name).join(', ');
+import { type Left, names, type SealedPeer } from '../../unseal/target.ts';
 
 /** Tells the custodians that their shares may not be needed, or may not be enough. */
 export function announceAutoUnseal(run: Run, peers: readonly SealedPeer[]): void {
   run.people.say(
-    `Auto-unseal is configured on ${listNames(peers)}. Recovery shares unseal such a server only while its HSM or key ` +
+    `Auto-unseal is configured on ${names(peers)}. Recovery shares unseal such a server only while its HSM or key ` +
       'service works.',
   );
 }
@@ -18,7 +16,7 @@ export function announceAutoUnseal(run: Run, peers: readonly SealedPeer[]): void
 export function autoUnsealStillSealed(peers: readonly SealedPeer[], left: readonly Left[] = []): QuorateError {
   const types = [...new Set(peers.map(({ seal }) => seal.type))].sort().join(', ');
   const failures = left.filter(({ cause }) => cause === 'seal-failure');
-  return new QuorateError('not-ready', `still sealed, with auto-unseal (${types}): ${listNames(peers)}`, {
+  return new QuorateError('not-ready', `still sealed, with auto-unseal (${types}): ${names(peers)}`, {
     faults: failures.map(({ why }) => ({ message: why })),
     hint: failures.length === 0 ? AUTO_UNSEAL_ADVICE : `${SEAL_FAILURE_HINT} Then run quorate unseal again.`,
   });
