@@ -1,5 +1,5 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, relative } from 'node:path';
 
 /*
  * node test/count.ts FOLDER: adds up what test/run left there, prints the sum as the last line, and exits with 1 when
@@ -15,12 +15,18 @@ interface Results {
   readonly testResults: readonly {
     readonly name: string;
     readonly status: string;
-    readonly assertionResults: readonly { readonly status: string; readonly fullName: string }[];
+    readonly message: string;
+    readonly assertionResults: readonly {
+      readonly status: string;
+      readonly fullName: string;
+      readonly failureMessages: readonly string[] | null;
+    }[];
   }[];
 }
 
 /** In characters. */
 const MOST_TOLD = 6000;
+const MAX_MESSAGE_LENGTH = 2000;
 
 const folder = process.argv[2] ?? '.';
 const sum = { passed: 0, failed: 0, skipped: 0 };
@@ -29,7 +35,7 @@ const red: string[] = [];
 for (const line of read('checks').split('\n').filter(Boolean)) {
   const [verdict = '', name = ''] = line.split(' ');
   if (verdict === 'passed') sum.passed += 1;
-  else fail(name);
+  else fail(name, read(`${name}.log`));
 }
 for (const file of readdirSync(folder).filter((name) => name.endsWith('.status'))) {
   const project = file.replace('.status', '');
@@ -66,14 +72,15 @@ function countTests(results: Results): void {
   sum.skipped += results.numPendingTests + results.numTodoTests;
   for (const file of results.testResults) {
     const failed = file.assertionResults.filter(({ status }) => status === 'failed');
-    for (const { fullName } of failed) fail(fullName);
-    if (file.status === 'failed' && failed.length === 0) fail(file.name);
+    const path = relative('.', file.name);
+    for (const { fullName, failureMessages } of failed) fail(`${path}: ${fullName}`, failureMessages?.join('\n'));
+    if (file.status === 'failed' && failed.length === 0) fail(path, file.message);
   }
 }
 
-function fail(what: string): void {
+function fail(name: string, message = ''): void {
   sum.failed += 1;
-  red.push(what);
+  red.push(`${name}\n${message.slice(0, MAX_MESSAGE_LENGTH)}`.trimEnd().replaceAll('\n', '\n    '));
 }
 
 function read(name: string): string {
