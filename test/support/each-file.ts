@@ -1,6 +1,7 @@
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import tls from 'node:tls';
+import fc from 'fast-check';
 import { afterAll, type RunnerTask, vi } from 'vitest';
 import { keepToPart } from '../../src/rehearsal/ports.ts';
 import { askAll, endAll } from './at-end.ts';
@@ -13,6 +14,9 @@ keepToPart((Number(process.env['VITEST_POOL_ID'] ?? 1) - 1) % PARTS, PARTS);
 // Left to choose, OpenSSL makes a key for several groups at each connection, which doubles what a handshake costs; tests
 // make thousands. The programs that they start choose as ever.
 tls.DEFAULT_ECDH_CURVE = 'X25519:P-256:P-384';
+
+// Without a seed, fast-check generates other cases in every run, and a commit that passed can fail later.
+fc.configureGlobal({ seed: Number(process.env['QUORATE_TEST_SEED'] ?? 1) });
 
 // Vitest runs this for each test file, and many in one process: whatever one has started, or set in the environment, is
 // gone when it ends.

@@ -1,4 +1,4 @@
-import { randomBytes } from 'node:crypto';
+import { createHash } from 'node:crypto';
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -41,9 +41,11 @@ describe('what is seen of an answer', () => {
       }
     }
     for (let count = 0; count < 200; count += 1) {
+      // Not random: about one random share in 50,000 begins like a word or like an existing path.
+      const share = createHash('sha512').update(count.toString()).digest().subarray(0, 33);
       for (const form of ['hex', 'base64'] as const) {
-        expect(seenOf('words', randomBytes(33).toString(form))).toBeLessThan(16);
-        expect(seenOf({ path: folder }, randomBytes(33).toString(form))).toBeLessThanOrEqual(2);
+        expect(seenOf('words', share.toString(form))).toBeLessThan(16);
+        expect(seenOf({ path: folder }, share.toString(form))).toBeLessThanOrEqual(2);
       }
     }
   });
