@@ -1,4 +1,6 @@
 import { randomInt } from 'node:crypto';
+import { createSocket, type Socket } from 'node:dgram';
+import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { QuorateError } from '../core/errors.ts';
 
@@ -7,34 +9,44 @@ import { QuorateError } from '../core/errors.ts';
 const [LOWEST, HIGHEST] = [20_000, 32_000];
 const TRIES = 500;
 
-let range: readonly [lowest: number, highest: number] = [LOWEST, HIGHEST];
-/** A port is taken seconds after it was found, and is free again while its server restarts. */
-const given = new Set<number>();
+const reservations: Socket[] = [];
 
 /**
- * For programs that run side by side, such as tests: this one keeps to one of so many equal parts (counted from 0), of
- * which all is free again.
- */
-export function keepToPart(part: number, parts: number): void {
-  const size = Math.floor((HIGHEST - LOWEST) / parts);
-  range = [LOWEST + part * size, LOWEST + (part + 1) * size];
-  given.clear();
-}
-
-/**
- * `count` different TCP ports that were free on 127.0.0.1 a moment ago. Somebody else may still be faster. All are even:
- * a server whose configuration names no `cluster_address` for a listener takes the next port for it.
+ * Reserves `count` TCP ports that are free on 127.0.0.1. All are even: a server whose configuration names no
+ * `cluster_address` for a listener takes the next port for it. Programs other than quorate can still take them.
  * @throws QuorateError `program-failed` when there seem to be none.
  */
 export async function freePorts(count: number): Promise<readonly number[]> {
-  const ports = new Set<number>();
-  for (let tries = 0; ports.size < count; tries += 1) {
+  const ports: number[] = [];
+  for (let tries = 0; ports.length < count; tries += 1) {
     if (tries >= TRIES) throw new QuorateError('program-failed', 'found no free ports on 127.0.0.1');
-    const port = randomInt(...range) & ~1;
-    if (!given.has(port) && (await isFree(port)) && (await isFree(port + 1))) ports.add(port);
+    const port = randomInt(LOWEST, HIGHEST) & ~1;
+    if ((await reservePort(port)) && (await isFree(port)) && (await isFree(port + 1))) ports.push(port);
   }
-  for (const port of ports) given.add(port);
-  return [...ports];
+  return ports;
+}
+
+/**
+ * Keeps `freePorts` of every process away from a port, until this process exits. A server binds its cluster port only
+ * when it is unsealed, and frees all its ports during a restart, so a free TCP port may well be in use. The UDP port of
+ * the same number serves as the lock.
+ * @returns false if the port is reserved already.
+ */
+async function reservePort(port: number): Promise<boolean> {
+  const socket = createSocket('udp4').unref();
+  try {
+    await once(socket.bind(port, '127.0.0.1'), 'listening');
+  } catch {
+    socket.close();
+    return false;
+  }
+  reservations.push(socket);
+  return true;
+}
+
+/** For a process that starts many clusters, once its servers have stopped. */
+export async function releasePorts(): Promise<void> {
+  await Promise.all(reservations.splice(0).map((socket) => once(socket.close(), 'close')));
 }
 
 function isFree(port: number): Promise<boolean> {

@@ -3,13 +3,8 @@ import { join } from 'node:path';
 import tls from 'node:tls';
 import fc from 'fast-check';
 import { afterAll, type RunnerTask, vi } from 'vitest';
-import { keepToPart } from '../../src/rehearsal/ports.ts';
+import { releasePorts } from '../../src/rehearsal/ports.ts';
 import { askAll, endAll } from './at-end.ts';
-
-/** At least as many as there are workers. */
-const PARTS = 8;
-// Another file would else take the port of a server that restarts here. Workers have the numbers from 1 on.
-keepToPart((Number(process.env['VITEST_POOL_ID'] ?? 1) - 1) % PARTS, PARTS);
 
 // Left to choose, OpenSSL makes a key for several groups at each connection, which doubles what a handshake costs; tests
 // make thousands. The programs that they start choose as ever.
@@ -23,6 +18,7 @@ fc.configureGlobal({ seed: Number(process.env['QUORATE_TEST_SEED'] ?? 1) });
 afterAll(() => {
   vi.unstubAllEnvs();
 });
+afterAll(releasePorts);
 afterAll(endAll);
 // The last hook is the first to run: nothing has ended yet.
 afterAll(async ({}, file) => {
