@@ -36,8 +36,11 @@ export interface Left {
   readonly why: string;
   /** It wants another n or threshold than the others, and was given nothing. */
   readonly otherShares?: boolean | undefined;
-  /** No shares can unseal it: its auto-unseal seal does not decrypt, or it was removed from the Raft cluster. */
-  readonly cause?: 'seal-failure' | 'removed' | undefined;
+  /**
+   * Further shares cannot unseal it: its auto-unseal seal does not decrypt, it was removed from the Raft cluster, or it
+   * does not finish joining.
+   */
+  readonly cause?: 'seal-failure' | 'removed' | 'join-stalled' | undefined;
 }
 
 export function newTarget(peer: Peer, seal: Sealing, options: UnsealingOptions): Target {

@@ -67,7 +67,10 @@ function settleOpening(run: Run, target: Target, seal: SealStatus | undefined, t
     target.state = 'unsealed';
   } else if (target.answered === true) {
     target.state = 'away';
-    target.why = `had its shares and is still sealed after ${seconds} s; see its log`;
+    // Given again, the right shares would be refused as wrong (OpenBao 2.7.2). After a mere restart, the peer never
+    // answers its last share (OpenBao 2.7.2, Vault 2.0.1).
+    target.cause = 'join-stalled';
+    target.why = `had its shares and is still sealed after ${seconds} s. Check its log, and that the active node can reach its cluster port (usually 8201). A new peer must then start again with an empty data folder`;
   } else {
     // Progress 0 and no nonce: that is what a wrong set, a reset and a joining follower all look like.
     target.state = 'sealed';
