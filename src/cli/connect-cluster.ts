@@ -6,7 +6,7 @@ import { QuorateError } from '../core/errors.ts';
 import { isTokenLike } from '../core/secret-shapes.ts';
 import { connectPeer } from '../vault/connect.ts';
 import { isSameAddress } from '../vault/address.ts';
-import { addressFromEnvironment, limitsFrom, readVariable, settingsFor } from '../vault/environment.ts';
+import { addressFromEnvironment, chooseProxy, limitsFrom, readVariable, settingsFor } from '../vault/environment.ts';
 import type { PeerSettings } from '../vault/settings.ts';
 import type { Peer } from '../vault/peer.ts';
 import { cliVariable } from '../vault/server-cli.ts';
@@ -89,8 +89,9 @@ async function chosenCluster(
     const auth = choice.auth ?? cluster.auth;
     const own = { ...certificateOf(auth), ...homeOf(choice) };
     const near = belongs(cluster) ? surrounding?.address : undefined;
+    const route = chooseProxy(env, choice.isDirect === true ? 'none' : cluster.proxy);
     const peers = choosePeers(cluster.peers, choice.peer).map((peer) =>
-      connectPeer({ ...settingsOf(peer, cluster, env, near), ...own }),
+      connectPeer({ ...settingsOf(peer, cluster, env, near), ...route, ...own }),
     );
     const passedOver = isNamed || near !== undefined ? undefined : surrounding?.variable;
     return { name, policy, auth, config: cluster, peers, ...defined({ passedOver }) };
@@ -209,6 +210,8 @@ export interface ClusterChoice {
   readonly namespace?: string;
   /** Where logins are made and paths start, in place of what `quorate.yaml` or the environment says. */
   readonly homeNamespace?: string;
+  /** Connects to a described cluster without its forward proxy. */
+  readonly isDirect?: boolean;
   /** How to log in, in place of what `quorate.yaml` says of the cluster: as `parseLogin` reads it, or read already. */
   readonly login?: string;
   readonly auth?: AuthSettings;

@@ -44,6 +44,15 @@ const cluster = v.strictObject({
   'ca': v.optional(path),
   'client-certificate': v.optional(path),
   'client-key': v.optional(path),
+  'proxy': v.optional(
+    v.pipe(
+      v.string(),
+      v.regex(
+        /^(?:none|(?:https?|socks5h?):\/\/[^\s/?#@]+\/?)$/,
+        'none, or a URL without credentials such as http://proxy.example:3128 or socks5://127.0.0.1:1080',
+      ),
+    ),
+  ),
   'namespace': v.optional(v.pipe(v.string(), v.minLength(1))),
   'auth': v.optional(authSchema, { method: 'token' }),
   'roster': v.optional(path),

@@ -1,9 +1,10 @@
 import { Agent, type ClientRequestArgs } from 'node:http';
 import { connect as connectPlain, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import { TLSSocket } from 'node:tls';
+import { type SecureContext, TLSSocket } from 'node:tls';
 import type { Address } from './address.ts';
-import { QuorateError } from '../core/errors.ts';
+import { isQuorateError, QuorateError } from '../core/errors.ts';
+import { type ForwardProxy, mentionIgnoredProxy } from './http/proxy.ts';
 import { leafFingerprint, openTls, refusal, type TlsIdentity } from './tls.ts';
 import { tlsError } from './tls-faults.ts';
 
@@ -28,7 +29,11 @@ interface ConnectionSettings {
   readonly address: Address;
   /** Needed for https. */
   readonly identity: TlsIdentity | undefined;
-  /** Milliseconds for TCP and TLS together. */
+  readonly proxy: ForwardProxy | undefined;
+  /** Needed for an https proxy. */
+  readonly proxyContext: SecureContext | undefined;
+  readonly ignoredProxyVariable: string | undefined;
+  /** Milliseconds for TCP and TLS together; a proxy gets as many for its tunnel. */
   readonly timeout: number;
   /** Told the leaf certificate's SHA-256 of each TLS connection that may be used. */
   readonly onCertificate: (fingerprint: string) => void;
@@ -37,7 +42,7 @@ interface ConnectionSettings {
 /**
  * Keep-alive connections to one peer and nowhere else: whatever a request says, its host and port are the peer's.
  * A connection is handed out only after TLS, authority and pin are settled, so that no byte of a request leaves
- * before. Proxy variables (HTTP_PROXY, HTTPS_PROXY, NODE_USE_ENV_PROXY, BAO_PROXY_ADDR) mean nothing here.
+ * before. Only the proxy of the settings is used, never that of HTTPS_PROXY or NODE_USE_ENV_PROXY.
  */
 export class PeerAgent extends Agent {
   readonly #settings: ConnectionSettings;
@@ -56,10 +61,25 @@ export class PeerAgent extends Agent {
     return undefined;
   }
 
-  #open(signal: AbortSignal | undefined): Promise<Socket> {
-    const { address, identity, name, timeout, onCertificate } = this.#settings;
+  async #open(signal: AbortSignal | undefined): Promise<Socket> {
+    const { address, identity, name, timeout, proxy, proxyContext, ignoredProxyVariable } = this.#settings;
+    if (proxy !== undefined) {
+      const { openTunnel } = await import('./http/tunnel.ts');
+      const tunnel = await openTunnel({ peerName: name, address, proxy, proxyContext, timeoutMs: timeout }, signal);
+      return identity === undefined ? tunnel : this.#establish(openTls(address, identity, tunnel), signal);
+    }
+    try {
+      return await this.#establish(start(address, identity), signal);
+    } catch (error) {
+      if (ignoredProxyVariable === undefined || !isQuorateError(error)) throw error;
+      throw mentionIgnoredProxy(error, ignoredProxyVariable);
+    }
+  }
+
+  /** Waits until the socket is connected and, for TLS, the peer is verified. */
+  #establish(socket: Socket, signal: AbortSignal | undefined): Promise<Socket> {
+    const { identity, name, timeout, onCertificate } = this.#settings;
     return new Promise((resolve, reject) => {
-      const socket = start(address, identity);
       const settle = (error?: QuorateError): void => {
         clearTimeout(timer);
         signal?.removeEventListener('abort', onAbort);

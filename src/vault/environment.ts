@@ -5,6 +5,7 @@ import { cliVariable } from './server-cli.ts';
 import { QuorateError } from '../core/errors.ts';
 import { contentError } from '../core/files/file-faults.ts';
 import { contentGivenAsPath } from '../core/secret-shapes.ts';
+import { parseProxy } from './http/proxy.ts';
 import type { PeerSettings } from './settings.ts';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
@@ -19,6 +20,8 @@ const UNITS: Readonly<Record<string, number>> = {
   h: 3_600_000,
   d: 86_400_000,
 };
+/** The proxy variables of other programs. They are set for a whole machine, often without Vault in mind. */
+const GENERAL_PROXY_VARIABLES = ['HTTPS_PROXY', 'https_proxy', 'ALL_PROXY', 'all_proxy'];
 const YES = new Set(['1', 't', 'T', 'TRUE', 'true', 'True']);
 const NO = new Set(['', '0', 'f', 'F', 'FALSE', 'false', 'False']);
 
@@ -59,7 +62,7 @@ export function addressFromEnvironment(
 
 /**
  * How the server at `address` is reached, by the variables of the servers' own command lines: CACERT (wins over
- * CACERT_BYTES, which wins over CAPATH), CLIENT_CERT, CLIENT_KEY, TLS_SERVER_NAME, NAMESPACE, CLIENT_TIMEOUT.
+ * CACERT_BYTES, which wins over CAPATH), CLIENT_CERT, CLIENT_KEY, TLS_SERVER_NAME, NAMESPACE, CLIENT_TIMEOUT, PROXY_ADDR.
  * @throws QuorateError `environment-hostile` when SKIP_VERIFY asks for unverified TLS; `usage` for a value that
  * cannot be read; as `readPathVariable`.
  */
@@ -75,7 +78,27 @@ export function settingsFor(address: string, env: Environment): PeerSettings {
     ...authoritiesFrom(env),
     ...defined({ serverName, clientCertificate, clientKey, namespace }),
     ...limitsFrom(env),
+    ...chooseProxy(env),
   };
+}
+
+/**
+ * Chooses a peer's proxy: the cluster's setting, else PROXY_ADDR, else the older VAULT_HTTP_PROXY.
+ * @param configured the `proxy` setting of quorate.yaml, which has no credentials: a variable for the same proxy adds them.
+ * @throws QuorateError `usage`.
+ */
+export function chooseProxy(
+  env: Environment,
+  configured?: string,
+): Pick<PeerSettings, 'proxy' | 'ignoredProxyVariable'> {
+  if (configured === 'none') return {};
+  const name = readVariable(env, 'PROXY_ADDR') === undefined ? 'HTTP_PROXY' : 'PROXY_ADDR';
+  const url = readVariable(env, name);
+  const inherited = url === undefined ? undefined : parseProxy(url, variableOf(env, name));
+  const own = configured === undefined ? undefined : parseProxy(configured, 'quorate.yaml');
+  const proxy = own === undefined || own.url === inherited?.url ? inherited : own;
+  if (proxy !== undefined) return { proxy };
+  return defined({ ignoredProxyVariable: GENERAL_PROXY_VARIABLES.find((variable) => (env[variable] ?? '') !== '') });
 }
 
 /**
@@ -84,7 +107,7 @@ export function settingsFor(address: string, env: Environment): PeerSettings {
  * @throws QuorateError `usage` where only a pinned certificate says which server is the right one.
  */
 export function variablesFor(settings: PeerSettings, address: string): ReadonlyMap<string, string> {
-  const { ca, authorities, pin, serverName, clientCertificate, clientKey, namespace } = settings;
+  const { ca, authorities, pin, serverName, clientCertificate, clientKey, namespace, proxy } = settings;
   if (pin !== undefined && ca === undefined && authorities === undefined) {
     throw new QuorateError('usage', 'other programs cannot check a pinned certificate, as quorate does', {
       hint: `Name the authority that issued it: ca in quorate.yaml, --ca or ${cliVariable('CACERT')}.`,
@@ -99,6 +122,8 @@ export function variablesFor(settings: PeerSettings, address: string): ReadonlyM
     CLIENT_CERT: clientCertificate,
     CLIENT_KEY: clientKey,
     NAMESPACE: namespace,
+    // A URL with credentials came from the environment, which the other program inherits.
+    PROXY_ADDR: proxy?.credentials === undefined ? proxy?.url : undefined,
   };
   const variables = new Map<string, string>();
   for (const [name, value] of Object.entries(values)) {

@@ -1,4 +1,5 @@
 import type { Secret } from '../core/secret.ts';
+import type { ForwardProxy } from './http/proxy.ts';
 
 /** How to reach one peer, and how to know that it is the right one. Files are named, not held. */
 export interface PeerSettings {
@@ -22,6 +23,10 @@ export interface PeerSettings {
   readonly clientKey?: string;
   /** In place of both files: a certificate and its key, in PEM. Whoever gives it wipes it, after the last request. */
   readonly clientIdentity?: Secret;
+  /** Not used for a Unix socket. */
+  readonly proxy?: ForwardProxy;
+  /** A variable such as HTTPS_PROXY that is set but not used. Connection errors mention it. */
+  readonly ignoredProxyVariable?: string;
   /** The namespace that sessions start in (OpenBao). */
   readonly namespace?: string;
   /** Milliseconds until a call is given up, all its tries together. Default 60,000. */

@@ -1,5 +1,6 @@
 import { X509Certificate } from 'node:crypto';
 import { readdirSync, statSync } from 'node:fs';
+import type { Socket } from 'node:net';
 import { join } from 'node:path';
 import {
   checkServerIdentity,
@@ -41,13 +42,7 @@ const LARGEST_PEM = 4 << 20;
  */
 export async function loadIdentity(settings: PeerSettings, address: Address): Promise<TlsIdentity> {
   const pin = settings.pin === undefined ? undefined : parsePin(settings.pin);
-  const { authorities } = settings;
-  const ca =
-    settings.ca === undefined
-      ? authorities === undefined
-        ? undefined
-        : unbroken(Buffer.from(authorities), 'what is given for an authority')
-      : await readAuthorities(settings.ca);
+  const ca = await readConfiguredCas(settings);
   return {
     // A pin alone needs no authority at all.
     context: await secureContext(settings, ca ?? (pin === undefined ? undefined : [])),
@@ -57,16 +52,29 @@ export async function loadIdentity(settings: PeerSettings, address: Address): Pr
   };
 }
 
+/** Trusts the machine's CAs for an https proxy, and the peer's, as `vault` does. The proxy gets no client certificate. */
+export async function loadProxyContext(settings: PeerSettings): Promise<SecureContext> {
+  const { name, address } = settings;
+  return secureContext({ name, address }, [...defaultAuthorities(), ...((await readConfiguredCas(settings)) ?? [])]);
+}
+
+async function readConfiguredCas({ ca, authorities }: PeerSettings): Promise<readonly string[] | undefined> {
+  if (ca !== undefined) return readAuthorities(ca);
+  return authorities === undefined ? undefined : unbroken(Buffer.from(authorities), 'what is given for an authority');
+}
+
 /**
  * Starts a TLS connection. The caller waits for `secureConnect` and then calls `refusal` before it sends a byte.
  * Node judges the certificate, and does not end the connection itself: what it refuses could then not be looked at.
  * NODE_TLS_REJECT_UNAUTHORIZED means nothing here.
+ * @param tunnel a connection to the peer through a proxy.
  */
-export function openTls(address: Address, identity: TlsIdentity): TLSSocket {
+export function openTls(address: Address, identity: TlsIdentity, tunnel?: Socket): TLSSocket {
   const { expected } = identity;
   return connect({
     host: address.host,
     port: address.port,
+    socket: tunnel,
     secureContext: identity.context,
     rejectUnauthorized: false,
     checkServerIdentity: (_host: string, certificate: PeerCertificate) => checkServerIdentity(expected, certificate),

@@ -7,7 +7,7 @@ import { isQuorateError, QuorateError } from '../core/errors.ts';
 import type { UploadSource } from './peer.ts';
 import type { PeerSettings } from './settings.ts';
 import { refuseStranger } from './strangers.ts';
-import { loadIdentity } from './tls.ts';
+import { loadIdentity, loadProxyContext } from './tls.ts';
 import { sendSource } from './upload.ts';
 
 export interface TransportRequest {
@@ -52,7 +52,7 @@ const REDIRECTS = new Set([301, 302, 303, 307, 308]);
  * `loadIdentity` throws. Any HTTP status but a redirect is a reply.
  *
  * A redirect is followed once, only for a repeatable request, and only within the peer's own origin: a token never
- * goes to another server, nor from https to http. Proxies are never used (see PeerAgent).
+ * goes to another server, nor from https to http.
  *
  * NODE_DEBUG=http prints headers from inside Node, which no code can prevent: the launcher clears that variable.
  */
@@ -220,10 +220,14 @@ export class Transport {
     if (address.kind !== 'https' && settings.pin !== undefined) {
       throw new QuorateError('usage', `${settings.name} has a pinned certificate, but its address is not https`);
     }
+    const { proxy, ignoredProxyVariable }: Partial<PeerSettings> = address.kind === 'unix' ? {} : settings;
     return new PeerAgent({
       name: settings.name,
       address,
       identity: address.kind === 'https' ? await loadIdentity(settings, address) : undefined,
+      proxy,
+      proxyContext: proxy?.protocol === 'https' ? await loadProxyContext(settings) : undefined,
+      ignoredProxyVariable,
       timeout: CONNECT_TIMEOUT,
       onCertificate: (fingerprint) => {
         this.#certificate = fingerprint;

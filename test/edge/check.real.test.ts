@@ -35,7 +35,9 @@ describe(`quorate edge check, before three peers of ${SERVER}`, () => {
   });
 
   async function check(...args: readonly string[]): Promise<Checked> {
-    const env = { [FLAVOUR === 'vault' ? 'VAULT_TOKEN' : 'BAO_TOKEN']: live().rootToken };
+    // The check must connect directly: this proxy's port is closed.
+    const proxy = { VAULT_PROXY_ADDR: 'socks5://127.0.0.1:1' };
+    const env = { [FLAVOUR === 'vault' ? 'VAULT_TOKEN' : 'BAO_TOKEN']: live().rootToken, ...proxy };
     const words = ['edge', 'check', '--format', 'json', ...args];
     const { status, stdout, stderr } = await quorate(words, { cwd: edge.folder, env });
     expect(stderr).not.toContain('error');

@@ -241,7 +241,7 @@ describe.each(subjects)('the $name against a loopback listener', ({ client: { co
     expect(JSON.parse(reply.raw.exposeText())).toEqual(answer);
   });
 
-  it('13: no proxy is used, and none is told anything', async () => {
+  it('13: uses no proxy that its settings do not name', async () => {
     const proxy = await start(fine);
     const listener = await start(fine);
     const broken = await start(drop);

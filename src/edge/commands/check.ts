@@ -38,7 +38,8 @@ export const command = defineCommand({
   ],
   async run(context, values) {
     const config = await context.config();
-    const choice = defined({ cluster: values.cluster, login: values.login });
+    // Through a forward proxy, the servers would see that proxy's address in place of this machine's.
+    const choice = defined({ cluster: values.cluster, login: values.login, isDirect: true });
     const { name, config: described, peers, auth } = await context.cluster(choice);
     if (config?.edge[name] === undefined || described === undefined) {
       throw new QuorateError('cluster-unknown', `quorate.yaml describes no edge of ${name}`, {

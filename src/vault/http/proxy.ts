@@ -1,0 +1,63 @@
+import { QuorateError } from '../../core/errors.ts';
+import { Secret } from '../../core/secret.ts';
+import { cliVariable } from '../server-cli.ts';
+
+/** A forward proxy through which a peer is reached. */
+export interface ForwardProxy {
+  readonly protocol: 'http' | 'https' | 'socks5';
+  readonly host: string;
+  readonly port: number;
+  /** The URL without credentials, for messages. */
+  readonly url: string;
+  /** The variable or setting that names the proxy. */
+  readonly source: string;
+  readonly credentials?: { readonly user: string; readonly password: Secret };
+}
+
+/** As in Go, and so in `vault` and `bao`, the proxy resolves host names under both SOCKS schemes. */
+const SCHEMES = new Map<string, Pick<ForwardProxy, 'protocol' | 'port'>>([
+  ['http:', { protocol: 'http', port: 80 }],
+  ['https:', { protocol: 'https', port: 443 }],
+  ['socks5:', { protocol: 'socks5', port: 1080 }],
+  ['socks5h:', { protocol: 'socks5', port: 1080 }],
+]);
+
+/** Parses a proxy's URL. @throws QuorateError `usage`, without the URL: it may contain a password. */
+export function parseProxy(text: string, source: string): ForwardProxy {
+  const url = URL.parse(text);
+  const scheme = SCHEMES.get(url?.protocol ?? '');
+  // A slash, ? or # in a password ends the URL's authority early, which would make the user name the host.
+  if (url === null || scheme === undefined || url.hostname === '' || url.pathname.length > 1 || /[?#]/.test(text)) {
+    throw invalidProxyError(source);
+  }
+  const port = url.port === '' ? scheme.port : Number(url.port);
+  const proxy = {
+    protocol: scheme.protocol,
+    host: url.hostname.replace(/^\[(.*)\]$/, '$1'),
+    port,
+    url: `${url.protocol}//${url.hostname}:${port}`,
+    source,
+  };
+  if (url.username === '' && url.password === '') return proxy;
+  try {
+    const password = Secret.fromText(decodeURIComponent(url.password));
+    return { ...proxy, credentials: { user: decodeURIComponent(url.username), password } };
+  } catch {
+    throw invalidProxyError(source);
+  }
+}
+
+function invalidProxyError(source: string): QuorateError {
+  return new QuorateError('usage', `${source} is not the URL of an HTTP or SOCKS5 proxy`, {
+    hint: 'Write it like http://proxy.example:3128 or socks5://127.0.0.1:1080. Percent-encode special characters in a user name or password.',
+  });
+}
+
+/** Adds to the error of a direct connection that the environment names a proxy for other programs. */
+export function mentionIgnoredProxy(error: QuorateError, variable: string): QuorateError {
+  if (error.code !== 'server-unreachable' && error.code !== 'server-timeout') return error;
+  const advice = `To connect through that proxy, copy ${variable} to ${cliVariable('PROXY_ADDR')}.`;
+  return new QuorateError(error.code, `${error.message} (${variable} is set, but quorate does not use it)`, {
+    hint: `${error.hint ?? ''} ${advice}`.trim(),
+  });
+}
