@@ -149,6 +149,7 @@ interface SecretReading {
 }
 
 const SECRET_LIMIT = 64 << 10;
+const PIPE_POLL_INTERVAL_MS = 25;
 
 /** What `reading` gives, or undefined where its file does not exist. */
 export async function ifThere<T>(reading: Promise<T>): Promise<T | undefined> {
@@ -221,9 +222,15 @@ export async function readSecretDescriptor(
   try {
     let length = 0;
     while (length < buffer.length) {
-      const { bytesRead } = await readInto(descriptor, buffer, length, buffer.length - length, null);
-      if (bytesRead === 0) break;
-      length += bytesRead;
+      try {
+        const { bytesRead } = await readInto(descriptor, buffer, length, buffer.length - length, null);
+        if (bytesRead === 0) break;
+        length += bytesRead;
+      } catch (error) {
+        // Node makes standard input non-blocking once it is accessed, and the writer may be waiting for a passphrase.
+        if ((error as NodeJS.ErrnoException).code !== 'EAGAIN') throw error;
+        await process.getBuiltinModule('node:timers/promises').setTimeout(PIPE_POLL_INTERVAL_MS);
+      }
     }
     bytes = takeFrom(buffer, length, name, limit);
     return secretIn(bytes, name, form);
