@@ -26,9 +26,13 @@ export function reachable(surveys: readonly PeerSurvey[]): Finding[] {
   }));
 }
 
-/** A peer whose certificate was refused is running: the advice of the TLS error applies to it, and `otherwise` does not. */
+/** Prefers the hint of a TLS error, or of an error that involves a proxy: the peer may well be running then. */
 export function adviseOnUnreachable(surveys: readonly PeerSurvey[], otherwise: string): string {
-  return surveys.find(({ fault }) => fault?.code === 'server-identity')?.fault?.hint ?? otherwise;
+  const specific = surveys.find(
+    ({ fault, peer: { settings } }) =>
+      fault?.code === 'server-identity' || (settings.proxy ?? settings.ignoredProxyVariable) !== undefined,
+  );
+  return specific?.fault?.hint ?? otherwise;
 }
 
 /** All peers that answer run the same flavour and version. */

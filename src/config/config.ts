@@ -49,7 +49,7 @@ const cluster = v.strictObject({
       v.string(),
       v.regex(
         /^(?:none|(?:https?|socks5h?):\/\/[^\s/?#@]+\/?)$/,
-        'none, or a URL without credentials such as http://proxy.example:3128 or socks5://127.0.0.1:1080',
+        'none, or a URL such as http://proxy.example:3128; credentials belong in VAULT_PROXY_ADDR',
       ),
     ),
   ),

@@ -4,7 +4,7 @@ import type { Duplex } from 'node:stream';
 import { type SecureContext, TLSSocket } from 'node:tls';
 import type { Address } from './address.ts';
 import { isQuorateError, QuorateError } from '../core/errors.ts';
-import { type ForwardProxy, mentionIgnoredProxy } from './http/proxy.ts';
+import { type ForwardProxy, mentionIgnoredProxy, mentionProxy } from './http/proxy.ts';
 import { leafFingerprint, openTls, refusal, type TlsIdentity } from './tls.ts';
 import { tlsError } from './tls-faults.ts';
 
@@ -78,7 +78,7 @@ export class PeerAgent extends Agent {
 
   /** Waits until the socket is connected and, for TLS, the peer is verified. */
   #establish(socket: Socket, signal: AbortSignal | undefined): Promise<Socket> {
-    const { identity, name, timeout, onCertificate } = this.#settings;
+    const { identity, name, proxy, timeout, onCertificate } = this.#settings;
     return new Promise((resolve, reject) => {
       const settle = (error?: QuorateError): void => {
         clearTimeout(timer);
@@ -97,7 +97,7 @@ export class PeerAgent extends Agent {
         settle(new QuorateError('cancelled', `connecting to ${name} was cancelled`));
       };
       const onError = (error: Error): void => {
-        settle(connectionError(name, error));
+        settle(connectionError(name, error, proxy));
       };
       const onClose = (): void => {
         settle(new QuorateError('server-unreachable', `${name} closed the connection`, UNREACHABLE));
@@ -147,8 +147,9 @@ const NETWORK: Readonly<Record<string, readonly [said: string, hint: string]>> =
 };
 
 /** What a fault of the network or of TLS means, in a fresh error that carries nothing of the old one. */
-export function connectionError(name: string, error: unknown): QuorateError {
+export function connectionError(name: string, error: unknown, proxy?: ForwardProxy): QuorateError {
   if (error instanceof QuorateError) return error;
+  if (proxy !== undefined) return mentionProxy(connectionError(name, error), proxy);
   const code = ((error as NodeJS.ErrnoException).code ?? 'UNKNOWN').replace(/[^A-Z0-9_]/g, '');
   const known = Object.hasOwn(NETWORK, code) ? NETWORK[code] : undefined;
   if (known !== undefined) return new QuorateError('server-unreachable', `${name} ${known[0]}`, { hint: known[1] });

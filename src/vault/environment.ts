@@ -5,7 +5,7 @@ import { cliVariable } from './server-cli.ts';
 import { QuorateError } from '../core/errors.ts';
 import { contentError } from '../core/files/file-faults.ts';
 import { contentGivenAsPath } from '../core/secret-shapes.ts';
-import { parseProxy } from './http/proxy.ts';
+import { exposeProxyUrl, parseProxy } from './http/proxy.ts';
 import type { PeerSettings } from './settings.ts';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
@@ -122,8 +122,7 @@ export function variablesFor(settings: PeerSettings, address: string): ReadonlyM
     CLIENT_CERT: clientCertificate,
     CLIENT_KEY: clientKey,
     NAMESPACE: namespace,
-    // A URL with credentials came from the environment, which the other program inherits.
-    PROXY_ADDR: proxy?.credentials === undefined ? proxy?.url : undefined,
+    PROXY_ADDR: proxy === undefined ? undefined : exposeProxyUrl(proxy),
   };
   const variables = new Map<string, string>();
   for (const [name, value] of Object.entries(values)) {

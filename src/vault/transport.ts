@@ -64,8 +64,9 @@ export class Transport {
 
   /** @throws QuorateError `usage` for a bad address. Files are read at the first request. */
   constructor(settings: PeerSettings) {
-    this.#settings = settings;
     this.address = parseAddress(settings.address);
+    const { proxy: _proxy, ignoredProxyVariable: _variable, ...direct } = settings;
+    this.#settings = this.address.kind === 'unix' ? direct : settings;
   }
 
   /** SHA-256 of the leaf certificate of the newest connection. */
@@ -153,14 +154,14 @@ export class Transport {
 
   async #exchange(request: TransportRequest, target: string, signal: AbortSignal): Promise<TransportReply> {
     throwIfStopped(signal);
-    const { name } = this.#settings;
+    const { name, proxy } = this.#settings;
     const agent = await this.#connections();
     throwIfStopped(signal);
     return new Promise<TransportReply>((resolve, reject) => {
       let sentAt = 0;
       const outgoing = this.#start(agent, request, target, signal);
       const fail = (error: unknown): void => {
-        reject(signal.aborted ? (signal.reason as QuorateError) : connectionError(name, error));
+        reject(signal.aborted ? (signal.reason as QuorateError) : connectionError(name, error, proxy));
         outgoing.destroy();
       };
       outgoing.on('error', fail);
@@ -220,7 +221,7 @@ export class Transport {
     if (address.kind !== 'https' && settings.pin !== undefined) {
       throw new QuorateError('usage', `${settings.name} has a pinned certificate, but its address is not https`);
     }
-    const { proxy, ignoredProxyVariable }: Partial<PeerSettings> = address.kind === 'unix' ? {} : settings;
+    const { proxy, ignoredProxyVariable } = settings;
     return new PeerAgent({
       name: settings.name,
       address,

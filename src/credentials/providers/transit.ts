@@ -1,4 +1,5 @@
 import { variablesFor } from '../../vault/environment.ts';
+import { exposeProxyUrl } from '../../vault/http/proxy.ts';
 import { isTokenRejected, renewSelf, requestSelf } from '../../vault/tokens.ts';
 import type { Provider } from '../credential.ts';
 import { IdempotencyKey, issueOnce } from '../idempotency.ts';
@@ -10,7 +11,7 @@ import { closeKeyToken, createKeyToken, type KeyToken, openKeyToken, revokeKeyTo
 /** The caller's settings that would send the token to another server or namespace. An agent's address wins over `ADDR`. */
 const SERVER_VARIABLES = [
   ...['AGENT_ADDR', 'NAMESPACE', 'CACERT', 'CACERT_BYTES', 'CAPATH', 'SKIP_VERIFY', 'TLS_SERVER_NAME'],
-  ...['CLIENT_CERT', 'CLIENT_KEY'],
+  ...['CLIENT_CERT', 'CLIENT_KEY', 'PROXY_ADDR', 'HTTP_PROXY'],
 ].flatMap((name) => [`BAO_${name}`, `VAULT_${name}`]);
 
 /** Provides a token that can use one key of the transit engine. @throws QuorateError `usage`. */
@@ -19,6 +20,7 @@ export function transitProvider(spec: RoleRequest, context: ProviderContext): Pr
   const { login, tokenTtlMs: ttlMs = DEFAULT_TOKEN_TTL_MS, revokeTimeoutMs, warn } = context;
   const { settings, address } = login.current.session.peer;
   const server = variablesFor(settings, address);
+  const proxySecrets = settings.proxy?.credentials === undefined ? [] : [exposeProxyUrl(settings.proxy)];
   const variable = readVariableSetting(spec, 'token');
   const key = IdempotencyKey.forRole(login.session, spec, context.idempotencyKey);
 
@@ -56,7 +58,7 @@ export function transitProvider(spec: RoleRequest, context: ProviderContext): Pr
       delivery: 'variables',
       variables: new Map([...server, ...names.map((name) => [name, text] as const)]),
       overriddenBy: SERVER_VARIABLES,
-      secrets: [text],
+      secrets: [text, ...proxySecrets],
       lifetime: {
         get expiresAt() {
           return renewer.expiresAt;

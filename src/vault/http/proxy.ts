@@ -53,10 +53,27 @@ function invalidProxyError(source: string): QuorateError {
   });
 }
 
+/** The proxy's URL with its credentials, for a program that connects to the same peer. */
+export function exposeProxyUrl({ url, credentials }: ForwardProxy): string {
+  if (credentials === undefined) return url;
+  const [user, password] = [credentials.user, credentials.password.exposeText()].map((text) =>
+    encodeURIComponent(text),
+  );
+  return url.replace('//', `//${user}:${password}@`);
+}
+
+/** Adds the proxy to the error of a tunnel that broke: quorate cannot tell which of the two closed it. */
+export function mentionProxy(error: QuorateError, proxy: ForwardProxy | undefined): QuorateError {
+  if (proxy === undefined || error.code !== 'server-unreachable') return error;
+  return new QuorateError(error.code, `${error.message}, through the proxy ${proxy.url}`, {
+    hint: 'Check that the proxy and the server are running.',
+  });
+}
+
 /** Adds to the error of a direct connection that the environment names a proxy for other programs. */
 export function mentionIgnoredProxy(error: QuorateError, variable: string): QuorateError {
   if (error.code !== 'server-unreachable' && error.code !== 'server-timeout') return error;
-  const advice = `To connect through that proxy, copy ${variable} to ${cliVariable('PROXY_ADDR')}.`;
+  const advice = `To connect through that proxy, set ${cliVariable('PROXY_ADDR')} to its URL, with the scheme (http://).`;
   return new QuorateError(error.code, `${error.message} (${variable} is set, but quorate does not use it)`, {
     hint: `${error.hint ?? ''} ${advice}`.trim(),
   });

@@ -7,6 +7,7 @@ import { ELSEWHERE, logInFrom, sharedBench } from '../../support/access.ts';
 import { baoBinary, SERVER } from '../../support/server.ts';
 import { unsealPeer } from '../../support/cluster.ts';
 import { startCuttingProxy } from '../../support/cutting-proxy.ts';
+import { startForwardProxy } from '../../support/forward-proxy.ts';
 import { at, type HttpReply } from '../../support/http.ts';
 import { isRunning } from '../../support/processes.ts';
 import { errorCode, quorate, startQuorate } from '../../support/quorate.ts';
@@ -81,6 +82,18 @@ describe(`exec --transit on ${SERVER}`, () => {
       proved: true,
     });
     expect(JSON.stringify(receipt)).not.toContain(token);
+  });
+
+  it("gives the program quorate's proxy, with its credentials", async () => {
+    const proxy = await startForwardProxy('socks5', { user: 'alice', password: 'p@ss' });
+    const more = {
+      BAO_PROXY_ADDR: `socks5://alice:p%40ss@127.0.0.1:${proxy.port}`,
+      VAULT_HTTP_PROXY: 'http://127.0.0.1:1',
+    };
+    const ended = await run(['--transit', 'payments'], `${ENCRYPT.replace('"$BAO"', bao)} && env > env`, more);
+    expect([ended.status, ended.stdout], ended.stderr).toEqual([0, expect.stringMatching(/^vault:v1:/)]);
+    expect(await file('env')).toContain(`VAULT_PROXY_ADDR=${more.BAO_PROXY_ADDR}\n`);
+    expect(await file('env')).not.toContain('VAULT_HTTP_PROXY');
   });
 
   it('gives whoever may make such a login the key alone, from the same networks, and for its time', async () => {

@@ -79,11 +79,11 @@ describe('chooseProxy', () => {
     expect(chooseProxy({ https_proxy: 'http://a.test' })).toEqual({ ignoredProxyVariable: 'https_proxy' });
   });
 
-  it('keeps the password out of printed settings and of the variables for a program', () => {
+  it('keeps the password out of printed settings, and gives it to a program', () => {
     const address = 'https://vault.test:8200';
-    const settings = settingsFor(address, { VAULT_PROXY_ADDR: `http://alice:${PASSWORD}@a.test` });
-    expect(inspect([settings, variablesFor(settings, address)], { depth: null })).not.toContain(PASSWORD);
-    const configured = { name: 'peer', address, ...chooseProxy({}, 'socks5://a.test') };
-    expect(variablesFor(configured, address).get('VAULT_PROXY_ADDR')).toBe('socks5://a.test:1080');
+    const url = `http://alice:${PASSWORD}%24%26@a.test:3128`;
+    const settings = settingsFor(address, { BAO_PROXY_ADDR: url });
+    expect(inspect(settings, { depth: null })).not.toContain(PASSWORD);
+    expect(variablesFor(settings, address).get('VAULT_PROXY_ADDR')).toBe(url);
   });
 });

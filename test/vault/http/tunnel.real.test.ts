@@ -79,6 +79,7 @@ describe.each(['http', 'socks5'] as const)('a %s proxy', (scheme) => {
       run(['status'], { [variable]: template.replace('USER:PASSWORD', `${LOGIN.user}:${password}`) }, folder);
     expect((await withPassword(`${LOGIN.password}x`)).text).toContain('rejected the user name or password');
     expect((await withPassword(LOGIN.password)).status).toBe(0);
+    expect((await run(['unseal'], {}, folder)).text).toContain(`Set ${variable} to`);
   });
 
   it('does not weaken the check of the certificate', async () => {
@@ -115,6 +116,15 @@ describe.each(['http', 'socks5'] as const)('a %s proxy', (scheme) => {
     const [port = 0] = await freePorts(1);
     const env = { VAULT_ADDR: `https://127.0.0.1:${port}`, VAULT_PROXY_ADDR: urlOf(proxy.port) };
     expect((await run(['status'], env)).text).toContain(`did not connect to 127.0.0.1:${port}`);
+  });
+
+  it('is named when a tunnel breaks', async () => {
+    const url = urlOf((await startForwardProxy(scheme)).port);
+    const port = await serve(createServer((socket) => socket.once('data', () => socket.destroy())));
+    for (const protocol of ['http', 'https']) {
+      const env = { VAULT_ADDR: `${protocol}://127.0.0.1:${port}`, VAULT_PROXY_ADDR: url };
+      expect((await run(['status'], env)).text).toContain(`through the proxy ${url}`);
+    }
   });
 
   it('times out and is cancelled when it does not answer', async () => {
