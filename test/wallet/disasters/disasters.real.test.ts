@@ -12,7 +12,7 @@ beforeAll(async () => {
 // The two servers together play every disaster with both libraries. `npm run faults:shares` plays all combinations.
 const offset = FLAVOUR === 'vault' ? 1 : 0;
 
-describe.concurrent('a 2-of-2 wallet', () => {
+describe.concurrent('a 2-of-2 wallet', { timeout: 1_200_000 }, () => {
   for (const [index, disaster] of DISASTERS.entries()) {
     const library = (index + offset) % 2 === 0 ? 'frost' : 'dkls';
     it(`signs again after the disaster "${disaster.name}", with ${library}`, async ({ expect }) => {

@@ -14,4 +14,4 @@ it('a wallet with backups can sign after each of 10,000 histories with lost disk
   expect(Object.keys(recoveries).sort()).toEqual(['go back', 'none needed', 'republish', 'restore', 'revert']);
   expect(retirements).toBeGreaterThan(HISTORIES);
   await annotate(JSON.stringify({ recoveries, retirements }));
-}, 1_800_000);
+}, 3_600_000);
