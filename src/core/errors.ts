@@ -231,3 +231,8 @@ export function isQuorateError(error: unknown, code?: ErrorCode): error is Quora
 /** Whether no whole answer came to a request, so that nobody knows from it whether it was carried out. */
 export const isUnanswered = (error: unknown): boolean =>
   isQuorateError(error, 'server-unreachable') || isQuorateError(error, 'server-timeout');
+
+/** Reads the code of a system or TLS error, in a form that a message can quote. */
+export function readSystemCode(error: unknown): string {
+  return ((error as NodeJS.ErrnoException).code ?? 'UNKNOWN').replace(/[^A-Z0-9_]/g, '');
+}

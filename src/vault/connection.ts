@@ -3,7 +3,7 @@ import { connect as connectPlain, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { type SecureContext, TLSSocket } from 'node:tls';
 import type { Address } from './address.ts';
-import { isQuorateError, QuorateError } from '../core/errors.ts';
+import { isQuorateError, QuorateError, readSystemCode } from '../core/errors.ts';
 import { type ForwardProxy, mentionIgnoredProxy, mentionProxy } from './http/proxy.ts';
 import { leafFingerprint, openTls, refusal, type TlsIdentity } from './tls.ts';
 import { tlsError } from './tls-faults.ts';
@@ -150,7 +150,7 @@ const NETWORK: Readonly<Record<string, readonly [said: string, hint: string]>> =
 export function connectionError(name: string, error: unknown, proxy?: ForwardProxy): QuorateError {
   if (error instanceof QuorateError) return error;
   if (proxy !== undefined) return mentionProxy(connectionError(name, error), proxy);
-  const code = ((error as NodeJS.ErrnoException).code ?? 'UNKNOWN').replace(/[^A-Z0-9_]/g, '');
+  const code = readSystemCode(error);
   const known = Object.hasOwn(NETWORK, code) ? NETWORK[code] : undefined;
   if (known !== undefined) return new QuorateError('server-unreachable', `${name} ${known[0]}`, { hint: known[1] });
   if (code === 'ETIMEDOUT') return new QuorateError('server-timeout', `${name} did not answer in time`, UNREACHABLE);

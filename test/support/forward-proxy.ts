@@ -1,11 +1,9 @@
-import { once } from 'node:events';
 import { readFile, writeFile } from 'node:fs/promises';
-import { connect } from 'node:net';
 import { join } from 'node:path';
 import { freePorts } from '../../src/rehearsal/ports.ts';
 import { temporaryFolder } from './cluster.ts';
 import { runnerFor, startServer } from './database-server.ts';
-import { waitUntil } from './wait.ts';
+import { isListening, waitUntil } from './wait.ts';
 
 export interface TestProxy {
   readonly port: number;
@@ -32,12 +30,7 @@ export async function startForwardProxy(scheme: 'http' | 'socks5', login?: Login
   }
   const home = { folder, runner: runnerFor('root'), caFile: '', certificateFile: '', keyFile: '' };
   await startServer(home, 'sh', ['-c', 'exec "$@" >proxy.log 2>&1', 'sh', ...command]);
-  await waitUntil(`${command[0]} listens`, async () => {
-    const socket = connect(port, '127.0.0.1');
-    const isOpen = await once(socket, 'connect').then(Boolean, () => false);
-    socket.destroy();
-    return isOpen;
-  });
+  await waitUntil(`${command[0]} listens`, () => isListening(port));
   const verb = scheme === 'http' ? 'CONNECT' : 'connected to';
   return {
     port,

@@ -1,13 +1,12 @@
 import { execFileSync, spawn } from 'node:child_process';
 import { mkdirSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
-import { connect } from 'node:net';
 import { userInfo } from 'node:os';
 import { join } from 'node:path';
 import { freePorts } from '../../src/rehearsal/ports.ts';
 import { atThisEnd } from './at-end.ts';
 import { temporaryFolder } from './cluster.ts';
-import { waitUntil } from './wait.ts';
+import { isListening, waitUntil } from './wait.ts';
 
 /** Debian's sshd on loopback, which takes certificates of one authority for the user who runs the tests, and nothing else. */
 export interface TestSshd {
@@ -42,19 +41,7 @@ export async function startSshd(authority: string): Promise<TestSshd> {
   const ended = ['--pdeathsig', 'TERM', '/usr/sbin/sshd', '-D', '-e', '-f', join(folder, 'sshd_config')];
   const server = spawn('setpriv', ended, { stdio: 'ignore' });
   atThisEnd(() => server.kill());
-  await waitUntil('sshd answers', () => answers(port));
+  await waitUntil('sshd answers', () => isListening(port));
   const known = ['-o', 'StrictHostKeyChecking=no', '-o', `UserKnownHostsFile=${join(folder, 'known')}`];
   return { user, ssh: ['ssh', '-F', 'none', '-o', 'BatchMode=yes', ...known, '-p', String(port), `${user}@127.0.0.1`] };
 }
-
-const answers = (port: number): Promise<boolean> =>
-  new Promise((resolve) => {
-    const socket = connect(port, '127.0.0.1');
-    socket.once('connect', () => {
-      socket.destroy();
-      resolve(true);
-    });
-    socket.once('error', () => {
-      resolve(false);
-    });
-  });

@@ -1,3 +1,4 @@
+import { connect } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 /** In ms: nothing that a test waits for takes as long, however busy the machine is. */
@@ -19,3 +20,16 @@ export async function waitUntil<T>(
     await sleep(Math.min(50 + waited / 20, 250));
   }
 }
+
+/** Whether a TCP port on loopback accepts connections. */
+export const isListening = (port: number): Promise<boolean> =>
+  new Promise((resolve) => {
+    const socket = connect(port, '127.0.0.1');
+    socket.once('connect', () => {
+      socket.destroy();
+      resolve(true);
+    });
+    socket.once('error', () => {
+      resolve(false);
+    });
+  });

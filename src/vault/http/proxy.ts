@@ -63,8 +63,8 @@ export function exposeProxyUrl({ url, credentials }: ForwardProxy): string {
 }
 
 /** Adds the proxy to the error of a tunnel that broke: quorate cannot tell which of the two closed it. */
-export function mentionProxy(error: QuorateError, proxy: ForwardProxy | undefined): QuorateError {
-  if (proxy === undefined || error.code !== 'server-unreachable') return error;
+export function mentionProxy(error: QuorateError, proxy: ForwardProxy): QuorateError {
+  if (error.code !== 'server-unreachable') return error;
   return new QuorateError(error.code, `${error.message}, through the proxy ${proxy.url}`, {
     hint: 'Check that the proxy and the server are running.',
   });

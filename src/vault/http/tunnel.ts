@@ -3,7 +3,7 @@ import { type IncomingMessage, request } from 'node:http';
 import { connect, type Socket } from 'node:net';
 import { connect as connectTls, type SecureContext } from 'node:tls';
 import { SocksClient } from 'socks';
-import { QuorateError } from '../../core/errors.ts';
+import { QuorateError, readSystemCode } from '../../core/errors.ts';
 import { type Address, isAddressLiteral } from '../address.ts';
 import { cliVariable } from '../server-cli.ts';
 import type { ForwardProxy } from './proxy.ts';
@@ -106,7 +106,7 @@ function proxyError({ proxy, peerName }: TunnelOptions, problem: string, hint: s
 }
 
 function proxyConnectionError(options: TunnelOptions, error: unknown): QuorateError {
-  const code = ((error as NodeJS.ErrnoException).code ?? 'UNKNOWN').replace(/[^A-Z0-9_]/g, '');
+  const code = readSystemCode(error);
   if (/CERT|SIGNATURE|ISSUER/.test(code)) {
     const hint = "Use the host name in the proxy's certificate, and name its CA in NODE_EXTRA_CA_CERTS.";
     return proxyError(options, `has a certificate that is not trusted (${code})`, hint);
