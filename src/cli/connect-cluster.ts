@@ -101,7 +101,7 @@ async function chosenCluster(
       hint: `Write a quorate.yaml, name one with --config, or give --address or ${cliVariable('ADDR')}.`,
     });
   }
-  const settings = { ...settingsFor(surrounding.address, env), ...flags(choice, cwd) };
+  const settings = { ...settingsFor(surrounding.address, env), ...chooseProxy(env), ...flags(choice, cwd) };
   return { name: SINGLE, policy, auth: given, peers: [connectPeer(settings)] };
 }
 
@@ -119,7 +119,7 @@ export function singleServer(
       hint: 'Such as https://vault.example:8200. If it is a token or a share, treat it as compromised: it is in the history of your shell.',
     });
   }
-  return { ...settingsFor(address, env), ...flags(choice, cwd) };
+  return { ...settingsFor(address, env), ...chooseProxy(env), ...flags(choice, cwd) };
 }
 
 function flags(choice: ClusterChoice, cwd: string): Partial<PeerSettings> {

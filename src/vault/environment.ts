@@ -62,7 +62,7 @@ export function addressFromEnvironment(
 
 /**
  * How the server at `address` is reached, by the variables of the servers' own command lines: CACERT (wins over
- * CACERT_BYTES, which wins over CAPATH), CLIENT_CERT, CLIENT_KEY, TLS_SERVER_NAME, NAMESPACE, CLIENT_TIMEOUT, PROXY_ADDR.
+ * CACERT_BYTES, which wins over CAPATH), CLIENT_CERT, CLIENT_KEY, TLS_SERVER_NAME, NAMESPACE, CLIENT_TIMEOUT.
  * @throws QuorateError `environment-hostile` when SKIP_VERIFY asks for unverified TLS; `usage` for a value that
  * cannot be read; as `readPathVariable`.
  */
@@ -78,7 +78,6 @@ export function settingsFor(address: string, env: Environment): PeerSettings {
     ...authoritiesFrom(env),
     ...defined({ serverName, clientCertificate, clientKey, namespace }),
     ...limitsFrom(env),
-    ...chooseProxy(env),
   };
 }
 

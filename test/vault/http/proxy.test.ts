@@ -2,7 +2,7 @@ import { inspect } from 'node:util';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { isQuorateError } from '../../../src/core/errors.ts';
-import { chooseProxy, settingsFor, variablesFor } from '../../../src/vault/environment.ts';
+import { chooseProxy, variablesFor } from '../../../src/vault/environment.ts';
 import { parseProxy } from '../../../src/vault/http/proxy.ts';
 
 const PASSWORD = 'Zk3canary9Qw';
@@ -82,7 +82,7 @@ describe('chooseProxy', () => {
   it('keeps the password out of printed settings, and gives it to a program', () => {
     const address = 'https://vault.test:8200';
     const url = `http://alice:${PASSWORD}%24%26@a.test:3128`;
-    const settings = settingsFor(address, { BAO_PROXY_ADDR: url });
+    const settings = { name: 'peer', address, ...chooseProxy({ BAO_PROXY_ADDR: url }) };
     expect(inspect(settings, { depth: null })).not.toContain(PASSWORD);
     expect(variablesFor(settings, address).get('VAULT_PROXY_ADDR')).toBe(url);
   });

@@ -156,6 +156,12 @@ it('verifies an https proxy before it sends the password', async () => {
   expect(await proxy.countTunnels('localhost')).toBeGreaterThan(0);
 });
 
+it('does not read the variable for a cluster without a proxy', async () => {
+  const env = { VAULT_PROXY_ADDR: 'socks4://127.0.0.1:1080' };
+  expect((await run(['status'], env)).status).toBe(1);
+  expect((await run(['status'], env, await describeCluster('none'))).status).toBe(0);
+});
+
 it('says that HTTPS_PROXY is not used when a connection fails', async () => {
   const [port = 0] = await freePorts(1);
   const env = { HTTPS_PROXY: `http://${LOGIN.user}:${LOGIN.password}@127.0.0.1:${port}` };
