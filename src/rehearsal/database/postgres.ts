@@ -1,10 +1,10 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { chown, mkdir, open, rm } from 'node:fs/promises';
+import { chown, mkdir, open, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { QuorateError } from '../../core/errors.ts';
-import { readText, writeExclusive } from '../../core/files/files.ts';
+import { writeExclusive } from '../../core/files/files.ts';
 import type { RunProgram } from '../../core/programs/run.ts';
 import { markPostgres } from '../kept.ts';
 import { freePorts } from '../ports.ts';
@@ -125,8 +125,8 @@ export class TemporaryPostgres {
     ]);
     await this.#waitUntil(async () => {
       if (!isRunning(server)) throw await this.#describeFailure('exited while starting');
-      // Unlike an open port, the log cannot belong to another server.
-      return (await readText(join(folder, LOG_FILE))).includes('ready to accept connections');
+      // Unlike an open port, the log cannot belong to another server. readText would refuse a file that is growing.
+      return (await readFile(join(folder, LOG_FILE), 'utf8')).includes('ready to accept connections');
     });
   }
 

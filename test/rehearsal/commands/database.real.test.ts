@@ -120,6 +120,12 @@ it('does not take a connection failure for a refused login', async () => {
   await waitUntilNoProcessIn(running.directory);
 });
 
+it('waits for a PostgreSQL that writes to its log while it is read', async () => {
+  const { ended } = await start([], { postgres: 'for i in $(seq 300000); do echo; done' });
+  const { status, stderr } = await ended;
+  expect(status, stderr).toBe(0);
+});
+
 it.each(['initdb', 'postgres'])('quotes the log if %s fails, and stops the other server', async (program) => {
   const running = await start([], { [program]: 'echo disk full; exit 1' });
   const ended = await running.ended;
