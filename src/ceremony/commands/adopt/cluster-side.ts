@@ -106,7 +106,14 @@ async function askAuditFile(
   flavour: 'openbao' | 'vault',
   check: boolean,
 ): Promise<string | undefined> {
-  if (flavour === 'openbao' || check || !context.prompts.interactive) return undefined;
+  if (flavour === 'openbao' || check) return undefined;
+  if (!context.prompts.interactive) {
+    // No path is guessed: a server that cannot write its only audit device refuses every request.
+    context.output.warn(
+      'no audit device is created: give --audit-file with a path that every server can write, or stdout',
+    );
+    return undefined;
+  }
   context.output.say(
     'The cluster has no audit device. Every server must be able to write the file, or it cannot lead.',
   );
