@@ -1,4 +1,4 @@
-import { isIP } from 'node:net';
+import { BlockList, isIP, isIPv4 } from 'node:net';
 import { QuorateError } from '../core/errors.ts';
 
 /**
@@ -66,6 +66,15 @@ export function isSameAddress(one: string, other: string): boolean {
 /** Whether `host` is an IP address, for which TLS sends no server name. */
 export function isAddressLiteral(host: string): boolean {
   return isIP(host) !== 0;
+}
+
+/** Whether `host` is this machine's loopback interface, by name or by address. */
+export function isLoopbackHost(host: string): boolean {
+  if (isIP(host) === 0) return host === 'localhost' || host.endsWith('.localhost');
+  const loopback = new BlockList();
+  loopback.addSubnet('127.0.0.0', 8, 'ipv4');
+  loopback.addAddress('::1', 'ipv6');
+  return loopback.check(host, isIPv4(host) ? 'ipv4' : 'ipv6');
 }
 
 function unixAddress(path: string): Address {

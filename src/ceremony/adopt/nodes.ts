@@ -1,4 +1,5 @@
 import { QuorateError } from '../../core/errors.ts';
+import { isLoopbackHost } from '../../vault/address.ts';
 import { isRecord } from '../../vault/fields.ts';
 import type { Reply, Session } from '../../vault/peer.ts';
 import { payloadOf } from '../../vault/responses.ts';
@@ -87,8 +88,7 @@ function withOwnNames(nodes: readonly Node[]): readonly Node[] {
  */
 export function nameByAddress(address: string, taken: ReadonlySet<string>): string {
   const host = hostOf(address);
-  const isLoopback = /^(?:localhost|127\.[\d.]+|::1)$/.test(host);
-  const names = [...(isLoopback ? [] : [host]), bare(address)].map(plainName);
+  const names = [...(isLoopbackHost(host) ? [] : [host]), bare(address)].map(plainName);
   let name = names.find((one) => one !== '' && !taken.has(one));
   for (let number = taken.size + 1; name === undefined; number += 1) {
     if (!taken.has(`peer-${number}`)) name = `peer-${number}`;
