@@ -1,7 +1,8 @@
 import type { Policy } from '../config/config.ts';
 import { clockSkew, type PeerSurvey, surveyCluster } from './survey.ts';
 import { failed, type Finding, notice, passed } from './findings.ts';
-import type { Session } from '../vault/peer.ts';
+import { PLAINTEXT_NOTICE } from '../vault/kubernetes/hints.ts';
+import type { Peer, Session } from '../vault/peer.ts';
 import type { PreflightRun } from './kind.ts';
 import { electedPeer, unsealedFollower } from './leadership.ts';
 import { lockFinding } from './lock.ts';
@@ -14,7 +15,10 @@ import { assertFault } from '../core/errors.ts';
 export function reachable(surveys: readonly PeerSurvey[]): Finding[] {
   const lost = surveys.filter((survey) => survey.state === 'unreachable');
   if (lost.length === 0) {
-    return [passed('reachable', `${surveys.length} of ${surveys.length} peers answer`)];
+    return [
+      passed('reachable', `${surveys.length} of ${surveys.length} peers answer`),
+      ...reportPlaintext(surveys.map(({ peer }) => peer)),
+    ];
   }
   const nobodyProved = lost.length === surveys.length && lost.every(({ fault }) => fault?.code === 'server-identity');
   return lost.map((survey) => ({
@@ -26,11 +30,18 @@ export function reachable(surveys: readonly PeerSurvey[]): Finding[] {
   }));
 }
 
-/** Prefers the hint of a TLS error, or of an error that involves a proxy: the peer may well be running then. */
+/** States that the user has accepted pods without TLS. */
+export function reportPlaintext(peers: readonly Peer[]): Finding[] {
+  const isPlaintext = peers.some(({ address, settings }) => settings.pod !== undefined && address.startsWith('http:'));
+  return isPlaintext ? [notice('plaintext', PLAINTEXT_NOTICE)] : [];
+}
+
+/** Prefers the hint of a TLS error, or of an error that involves a proxy or kubectl: the peer may well be running then. */
 export function adviseOnUnreachable(surveys: readonly PeerSurvey[], otherwise: string): string {
   const specific = surveys.find(
     ({ fault, peer: { settings } }) =>
-      fault?.code === 'server-identity' || (settings.proxy ?? settings.ignoredProxyVariable) !== undefined,
+      fault?.code === 'server-identity' ||
+      (settings.pod ?? settings.proxy ?? settings.ignoredProxyVariable) !== undefined,
   );
   return specific?.fault?.hint ?? otherwise;
 }

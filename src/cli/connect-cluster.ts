@@ -7,7 +7,7 @@ import { isTokenLike } from '../core/secret-shapes.ts';
 import { connectPeer } from '../vault/connect.ts';
 import { isSameAddress } from '../vault/address.ts';
 import { addressFromEnvironment, chooseProxy, limitsFrom, readVariable, settingsFor } from '../vault/environment.ts';
-import type { PeerSettings } from '../vault/settings.ts';
+import type { PeerSettings, PodSettings } from '../vault/settings.ts';
 import type { Peer } from '../vault/peer.ts';
 import { cliVariable } from '../vault/server-cli.ts';
 
@@ -34,17 +34,19 @@ const SINGLE = 'server';
  * Resolves what a command's options name: an address of its own, or a cluster of the config, which is the only one or the
  * one that the environment's server belongs to; without a config the environment's server. Also the namespace that they,
  * else the environment, mean; and how to log in there.
- * @throws QuorateError `cluster-unknown`, `usage` (both an address and a cluster), `environment-hostile`.
+ * @throws QuorateError `cluster-unknown`, `usage` (both an address and a cluster), `environment-hostile`; for a
+ *   cluster in Kubernetes as `discoverPods`.
  */
 export async function connectCluster(
   choice: ClusterChoice,
   config: ClusterList | undefined,
   env: Readonly<Record<string, string | undefined>>,
   cwd: string,
+  signal?: AbortSignal,
 ): Promise<ConnectedCluster> {
   const auth =
     choice.login === undefined ? choice.auth : (await import('../config/logins.ts')).parseLogin(choice.login, cwd);
-  const cluster = await chosenCluster({ ...choice, ...defined({ auth }) }, config, env, cwd);
+  const cluster = await chosenCluster({ ...choice, ...defined({ auth }) }, config, env, cwd, signal);
   const namespace = (choice.namespace ?? readVariable(env, 'NAMESPACE') ?? '').replace(/^\/+|\/+$/g, '');
   // It goes into titles and records: nothing that was given in the wrong place may get there.
   if (namespace.split('/').some((part) => part !== '' && (!NAME.test(part) || isSecretLike(part)))) {
@@ -60,6 +62,7 @@ async function chosenCluster(
   config: ClusterList | undefined,
   env: Readonly<Record<string, string | undefined>>,
   cwd: string,
+  signal: AbortSignal | undefined,
 ): Promise<ConnectedCluster> {
   const policy = config?.policy ?? DEFAULT_POLICY;
   const given = choice.auth ?? { method: 'token' };
@@ -78,9 +81,7 @@ async function chosenCluster(
   const isDescribed = choice.cluster !== SINGLE || config?.clusters[SINGLE] !== undefined || surrounding === undefined;
   if (config !== undefined && isDescribed) {
     const { chooseCluster } = await import('../config/config.ts');
-    const belongs = (one: ClusterConfig): boolean =>
-      surrounding !== undefined && one.peers.some(({ address }) => isSameAddress(address, surrounding.address));
-    const matching = Object.keys(config.clusters).filter((key) => belongs(config.clusters[key] as ClusterConfig));
+    const matching = surrounding === undefined ? [] : findClustersAt(config.clusters, [surrounding.address]);
     const { name, cluster } = chooseCluster(
       config,
       choice.cluster ?? (matching.length === 1 ? matching[0] : undefined),
@@ -88,13 +89,20 @@ async function chosenCluster(
     const isNamed = choice.cluster !== undefined || choice.peer !== undefined;
     const auth = choice.auth ?? cluster.auth;
     const own = { ...certificateOf(auth), ...homeOf(choice) };
-    const near = belongs(cluster) ? surrounding?.address : undefined;
-    const route = chooseProxy(env, choice.isDirect === true ? 'none' : cluster.proxy);
-    const peers = choosePeers(cluster.peers, choice.peer).map((peer) =>
+    const near = matching.includes(name) ? surrounding?.address : undefined;
+    const { kubernetes } = cluster;
+    const route = chooseProxy(env, choice.isDirect === true || kubernetes !== undefined ? 'none' : cluster.proxy);
+    const all =
+      kubernetes === undefined
+        ? cluster.peers
+        : await (
+            await import('./connect-cluster/kubernetes.ts')
+          ).listPodPeers(kubernetes, env, [auth, cluster.auth], signal);
+    const peers = choosePeers(all, choice.peer).map((peer) =>
       connectPeer({ ...settingsOf(peer, cluster, env, near), ...route, ...own }),
     );
     const passedOver = isNamed || near !== undefined ? undefined : surrounding?.variable;
-    return { name, policy, auth, config: cluster, peers, ...defined({ passedOver }) };
+    return { name, policy, auth, config: { ...cluster, peers: all }, peers, ...defined({ passedOver }) };
   }
   if (surrounding === undefined || (choice.cluster ?? SINGLE) !== SINGLE) {
     throw new QuorateError('cluster-unknown', 'no cluster is named, and there is no quorate.yaml here', {
@@ -103,6 +111,13 @@ async function chosenCluster(
   }
   const settings = { ...settingsFor(surrounding.address, env), ...chooseProxy(env), ...flags(choice, cwd) };
   return { name: SINGLE, policy, auth: given, peers: [connectPeer(settings)] };
+}
+
+/** Returns the names of the clusters that have a peer at each of these addresses. */
+export function findClustersAt(clusters: Config['clusters'], addresses: readonly string[]): readonly string[] {
+  return Object.entries(clusters)
+    .filter(([, { peers }]) => addresses.every((address) => peers.some((peer) => isSameAddress(peer.address, address))))
+    .map(([name]) => name);
 }
 
 /** How to reach a server that no config describes. @throws QuorateError `usage`, `environment-hostile`. */
@@ -155,12 +170,12 @@ function choosePeers(peers: readonly PeerConfig[], names: readonly string[] | un
  * cluster: `surrounding`.
  */
 function settingsOf(
-  peer: PeerConfig,
+  peer: PeerConfig & { readonly pod?: PodSettings },
   cluster: ClusterConfig,
   env: Readonly<Record<string, string | undefined>>,
   surrounding: string | undefined,
 ): PeerSettings {
-  const { name, address, pin, 'server-name': serverName } = peer;
+  const { name, address, pin, pod, 'server-name': serverName } = peer;
   const { ca, 'client-certificate': clientCertificate, 'client-key': clientKey, namespace } = cluster;
   const near = surrounding === undefined ? undefined : settingsFor(surrounding, env);
   const trust = ca !== undefined ? { ca } : pin !== undefined ? {} : pick(near, ['ca', 'authorities']);
@@ -173,7 +188,7 @@ function settingsOf(
     ...trust,
     name,
     address,
-    ...defined({ pin, serverName, clientCertificate, clientKey, namespace }),
+    ...defined({ pin, pod, serverName, clientCertificate, clientKey, namespace }),
   };
 }
 
@@ -192,7 +207,7 @@ export interface ConnectedCluster {
   readonly auth: AuthSettings;
   /** The namespace that the options, else the environment, name. */
   readonly namespace?: string;
-  /** Where `quorate.yaml` describes it. */
+  /** Its entry in `quorate.yaml`. For a cluster in Kubernetes, `peers` lists the pods. */
   readonly config?: ClusterConfig;
   /** The variable that names another server, which `quorate.yaml` wins over. */
   readonly passedOver?: string;

@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import * as v from 'valibot';
 import { edgeSchema } from './edge.ts';
+import { kubernetesSchema, serverName } from './kubernetes.ts';
 import { authSchema, path, withAbsoluteFiles } from './logins.ts';
 import { QuorateError } from '../core/errors.ts';
 import { readText } from '../core/files/files.ts';
@@ -26,21 +27,22 @@ const peer = v.strictObject({
   'pin': v.optional(
     v.pipe(v.string(), v.regex(/^sha256:[0-9a-f]{64}$/, 'sha256: and 64 lower-case hexadecimal digits')),
   ),
-  'server-name': v.optional(
-    v.pipe(v.string(), v.regex(/^[A-Za-z0-9][A-Za-z0-9._-]{0,252}$/, 'up to 253 letters, digits, dots, dashes')),
-  ),
+  'server-name': v.optional(serverName),
 });
 
-const cluster = v.strictObject({
-  'peers': v.pipe(
-    v.array(peer),
-    v.minLength(1),
-    v.check((peers) => new Set(peers.map((one) => one.name)).size === peers.length, 'two peers have the same name'),
-    v.check(
-      (peers) => new Set(peers.map((one) => one.address)).size === peers.length,
-      'two peers have the same address',
+const clusterEntries = v.strictObject({
+  'peers': v.optional(
+    v.pipe(
+      v.array(peer),
+      v.minLength(1),
+      v.check((peers) => new Set(peers.map((one) => one.name)).size === peers.length, 'two peers have the same name'),
+      v.check(
+        (peers) => new Set(peers.map((one) => one.address)).size === peers.length,
+        'two peers have the same address',
+      ),
     ),
   ),
+  'kubernetes': v.optional(kubernetesSchema),
   'ca': v.optional(path),
   'client-certificate': v.optional(path),
   'client-key': v.optional(path),
@@ -67,6 +69,25 @@ const cluster = v.strictObject({
     [],
   ),
 });
+
+const cluster = v.pipe(
+  clusterEntries,
+  v.check(
+    ({ peers, kubernetes }) => (peers === undefined) !== (kubernetes === undefined),
+    'a cluster needs either peers or kubernetes',
+  ),
+  v.check(
+    ({ kubernetes, proxy }) => kubernetes === undefined || proxy === undefined,
+    "proxy cannot be combined with kubernetes: set proxy-url in kubectl's configuration",
+  ),
+  v.check(
+    ({ kubernetes, ca, 'client-certificate': certificate }) =>
+      kubernetes?.['accept-plaintext'] !== true || (ca ?? certificate ?? kubernetes['server-name']) === undefined,
+    'accept-plaintext turns TLS off, and cannot be combined with ca, client-certificate or server-name',
+  ),
+  // The peers of a cluster in Kubernetes are found when a command connects to it.
+  v.transform(({ peers = [], ...rest }) => ({ peers, ...rest })),
+);
 
 const wallet = walletSchema(authSchema);
 
@@ -105,6 +126,10 @@ const schema = v.pipe(
   v.check(
     ({ clusters, edge }) => Object.keys(edge).every((key) => Object.hasOwn(clusters, key)),
     'edge names a cluster that is not described',
+  ),
+  v.check(
+    ({ clusters, edge }) => Object.keys(edge).every((key) => clusters[key]?.kubernetes === undefined),
+    'edge needs a cluster with peers: a proxy cannot connect through kubectl',
   ),
 );
 

@@ -85,6 +85,7 @@ export const ERROR_CODES = {
   // Denied.
   'denied': EXIT.denied,
   'token-missing': EXIT.denied,
+  'kubernetes-denied': EXIT.denied,
   'ticket-opened': EXIT.denied,
   'login-audience': EXIT.denied,
   'login-claims': EXIT.denied,

@@ -73,6 +73,9 @@ export function connectPeer(settings: PeerSettings): Peer {
     get certificate() {
       return client.transport.certificate;
     },
+    get certificateName() {
+      return client.transport.certificateName;
+    },
     sealStatus,
     async health(options) {
       const reply = await client.call({ ...options, method: 'GET', path: 'sys/health' });
@@ -96,7 +99,7 @@ export function connectPeer(settings: PeerSettings): Peer {
     },
     session: (token) => openSession({ peer, client: calls, proveNamespaces }, token?.clone(), settings.namespace),
     reconnect() {
-      client.transport.close();
+      client.transport.reconnect();
     },
     close() {
       client.transport.close();

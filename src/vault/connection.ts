@@ -5,7 +5,8 @@ import { type SecureContext, TLSSocket } from 'node:tls';
 import type { Address } from './address.ts';
 import { isQuorateError, QuorateError, readSystemCode } from '../core/errors.ts';
 import { type ForwardProxy, mentionIgnoredProxy, mentionProxy } from './http/proxy.ts';
-import { leafFingerprint, openTls, refusal, type TlsIdentity } from './tls.ts';
+import type { PortForwarder } from './kubernetes/port-forward.ts';
+import { findPodName, leafFingerprint, openTls, refusal, type TlsIdentity } from './tls.ts';
 import { tlsError } from './tls-faults.ts';
 
 /** An idle connection is dropped after this, so that a request seldom meets one the server has just closed. */
@@ -29,14 +30,15 @@ interface ConnectionSettings {
   readonly address: Address;
   /** Needed for https. */
   readonly identity: TlsIdentity | undefined;
+  readonly portForwarder: PortForwarder | undefined;
   readonly proxy: ForwardProxy | undefined;
   /** Needed for an https proxy. */
   readonly proxyContext: SecureContext | undefined;
   readonly ignoredProxyVariable: string | undefined;
   /** Milliseconds for TCP and TLS together; a proxy gets as many for its tunnel. */
   readonly timeout: number;
-  /** Told the leaf certificate's SHA-256 of each TLS connection that may be used. */
-  readonly onCertificate: (fingerprint: string) => void;
+  /** Told the leaf certificate's SHA-256 and verified name of each TLS connection that may be used. */
+  readonly onCertificate: (fingerprint: string, name: string) => void;
 }
 
 /**
@@ -62,14 +64,19 @@ export class PeerAgent extends Agent {
   }
 
   async #open(signal: AbortSignal | undefined): Promise<Socket> {
-    const { address, identity, name, timeout, proxy, proxyContext, ignoredProxyVariable } = this.#settings;
+    const { address, identity, name, timeout, proxy, proxyContext, ignoredProxyVariable, portForwarder } =
+      this.#settings;
+    if (portForwarder !== undefined) {
+      const socket = await this.#establish(await portForwarder.connect(), signal, undefined);
+      return identity === undefined ? socket : this.#establish(openTls(address, identity, socket), signal, identity);
+    }
     if (proxy !== undefined) {
       const { openTunnel } = await import('./http/tunnel.ts');
       const tunnel = await openTunnel({ peerName: name, address, proxy, proxyContext, timeoutMs: timeout }, signal);
-      return identity === undefined ? tunnel : this.#establish(openTls(address, identity, tunnel), signal);
+      return identity === undefined ? tunnel : this.#establish(openTls(address, identity, tunnel), signal, identity);
     }
     try {
-      return await this.#establish(start(address, identity), signal);
+      return await this.#establish(start(address, identity), signal, identity);
     } catch (error) {
       if (ignoredProxyVariable === undefined || !isQuorateError(error)) throw error;
       throw mentionIgnoredProxy(error, ignoredProxyVariable);
@@ -77,8 +84,9 @@ export class PeerAgent extends Agent {
   }
 
   /** Waits until the socket is connected and, for TLS, the peer is verified. */
-  #establish(socket: Socket, signal: AbortSignal | undefined): Promise<Socket> {
-    const { identity, name, proxy, timeout, onCertificate } = this.#settings;
+  #establish(socket: Socket, signal: AbortSignal | undefined, identity: TlsIdentity | undefined): Promise<Socket> {
+    const { name, proxy, timeout, onCertificate, portForwarder } = this.#settings;
+    const isPod = portForwarder !== undefined;
     return new Promise((resolve, reject) => {
       const settle = (error?: QuorateError): void => {
         clearTimeout(timer);
@@ -97,7 +105,8 @@ export class PeerAgent extends Agent {
         settle(new QuorateError('cancelled', `connecting to ${name} was cancelled`));
       };
       const onError = (error: Error): void => {
-        settle(connectionError(name, error, proxy));
+        const code = readSystemCode(error);
+        settle(isPod && isTlsCode(code) ? tlsError(name, code, undefined, isPod) : connectionError(name, error, proxy));
       };
       const onClose = (): void => {
         settle(new QuorateError('server-unreachable', `${name} closed the connection`, UNREACHABLE));
@@ -117,9 +126,12 @@ export class PeerAgent extends Agent {
           settle(new QuorateError('bug', 'the connection is not TLS'));
           return;
         }
-        const refused = refusal(name, socket, identity);
+        const refused = refusal(name, socket, identity, isPod);
         const fingerprint = leafFingerprint(socket);
-        if (refused === undefined && fingerprint !== undefined) onCertificate(fingerprint);
+        if (refused === undefined && fingerprint !== undefined) {
+          const podName = isPod ? findPodName(identity, socket.getPeerCertificate()) : undefined;
+          onCertificate(fingerprint, podName ?? identity.expected);
+        }
         settle(refused);
       });
       if (signal?.aborted === true) onAbort();

@@ -69,16 +69,23 @@ export function addressFromEnvironment(
 export function settingsFor(address: string, env: Environment): PeerSettings {
   const { kind, authority, socket } = parseAddress(address);
   const serverName = readVariable(env, 'TLS_SERVER_NAME');
-  const clientCertificate = readPathVariable(env, 'CLIENT_CERT');
-  const clientKey = readPathVariable(env, 'CLIENT_KEY');
   const namespace = readVariable(env, 'NAMESPACE');
   return {
     name: kind === 'unix' ? socket : authority,
     address,
-    ...authoritiesFrom(env),
-    ...defined({ serverName, clientCertificate, clientKey, namespace }),
+    ...readTlsVariables(env),
+    ...defined({ serverName, namespace }),
     ...limitsFrom(env),
   };
+}
+
+/** Reads the variables that name the CAs and the client certificate. @throws QuorateError as `settingsFor`. */
+export function readTlsVariables(
+  env: Environment,
+): Pick<PeerSettings, 'ca' | 'authorities' | 'clientCertificate' | 'clientKey'> {
+  const clientCertificate = readPathVariable(env, 'CLIENT_CERT');
+  const clientKey = readPathVariable(env, 'CLIENT_KEY');
+  return { ...authoritiesFrom(env), ...defined({ clientCertificate, clientKey }) };
 }
 
 /**
@@ -103,10 +110,15 @@ export function chooseProxy(
 /**
  * The variables by which `bao`, `vault` and their libraries reach the same server, as `settingsFor` reads them.
  * @param address in place of that of the settings, which may have no scheme.
- * @throws QuorateError `usage` where only a pinned certificate says which server is the right one.
+ * @throws QuorateError `usage` where only a pinned certificate says which server is the right one, and for a pod.
  */
 export function variablesFor(settings: PeerSettings, address: string): ReadonlyMap<string, string> {
   const { ca, authorities, pin, serverName, clientCertificate, clientKey, namespace, proxy } = settings;
+  if (settings.pod !== undefined) {
+    throw new QuorateError('usage', `other programs cannot use quorate's connection to the pod ${settings.name}`, {
+      hint: "Give --address with the URL of the cluster's Service or Ingress.",
+    });
+  }
   if (pin !== undefined && ca === undefined && authorities === undefined) {
     throw new QuorateError('usage', 'other programs cannot check a pinned certificate, as quorate does', {
       hint: `Name the authority that issued it: ca in quorate.yaml, --ca or ${cliVariable('CACERT')}.`,

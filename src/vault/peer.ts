@@ -226,6 +226,8 @@ export interface Peer {
   readonly unsealPath: string;
   /** SHA-256 of the peer's leaf certificate (hex), once a TLS connection has been made. */
   readonly certificate: string | undefined;
+  /** The name for which that certificate was verified. */
+  readonly certificateName?: string | undefined;
   sealStatus(options?: CallOptions): Promise<SealStatus>;
   health(options?: CallOptions): Promise<Health>;
   /** @throws `sealed` while sealed. */
@@ -249,6 +251,6 @@ export interface Peer {
   session(token?: Secret): Session;
   /** Has the next request make a connection of its own. */
   reconnect(): void;
-  /** Ends idle connections. */
+  /** Closes idle connections, and stops a pod's kubectl. The peer can be used again. */
   close(): void;
 }

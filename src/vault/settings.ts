@@ -1,5 +1,14 @@
 import type { Secret } from '../core/secret.ts';
 import type { ForwardProxy } from './http/proxy.ts';
+import type { Kubectl } from './kubernetes/kubectl.ts';
+
+/** A peer that runs in Kubernetes. */
+export interface PodSettings {
+  readonly kubectl: Kubectl;
+  readonly name: string;
+  /** The pod's names inside Kubernetes. Without `serverName`, its certificate must have one of them. */
+  readonly dnsNames: readonly string[];
+}
 
 /** How to reach one peer, and how to know that it is the right one. Files are named, not held. */
 export interface PeerSettings {
@@ -23,6 +32,8 @@ export interface PeerSettings {
   readonly clientKey?: string;
   /** In place of both files: a certificate and its key, in PEM. Whoever gives it wipes it, after the last request. */
   readonly clientIdentity?: Secret;
+  /** Connects through `kubectl port-forward`, to the port of `address`. No proxy is used then. */
+  readonly pod?: PodSettings;
   /** Not used for a Unix socket. */
   readonly proxy?: ForwardProxy;
   /** A variable such as HTTPS_PROXY that is set but not used. Connection errors mention it. */

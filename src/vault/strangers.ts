@@ -1,5 +1,6 @@
 import type { Address } from './address.ts';
 import { QuorateError } from '../core/errors.ts';
+import { POD_HINTS } from './kubernetes/hints.ts';
 
 interface Reply {
   readonly status: number;
@@ -16,11 +17,11 @@ const PAGES = [200, 401, 403, 404];
  * Refuses what neither OpenBao nor HashiCorp Vault says, and names what does.
  * @throws QuorateError `server-response`. The server has not seen the request.
  */
-export function refuseStranger(name: string, address: Address, reply: Reply): void {
+export function refuseStranger(name: string, address: Address, reply: Reply, isPod = false): void {
   const { status, headers, body } = reply;
   if (status === 400 && address.kind === 'http' && TLS_PORT.test(Buffer.from(body).toString('latin1', 0, 1000))) {
     throw new QuorateError('server-response', `${name} speaks https, and was asked by http`, {
-      hint: `Write https:// before its address: https://${address.authority}${address.base}`,
+      hint: isPod ? POD_HINTS.hasTls : `Write https:// before its address: https://${address.authority}${address.base}`,
     });
   }
   if (!PAGES.includes(status) || !String(headers['content-type']).startsWith('text/html')) return;

@@ -1,5 +1,6 @@
 import type { X509Certificate } from 'node:crypto';
 import { QuorateError } from '../core/errors.ts';
+import { POD_HINTS } from './kubernetes/hints.ts';
 import { cliVariable } from './server-cli.ts';
 
 /** As a certificate has them: they come from a server that is not proved, and go onto a screen. */
@@ -13,6 +14,7 @@ const authorityHint = (): string =>
 const FAULTS: readonly (readonly [
   code: RegExp,
   fault: (shown: X509Certificate | undefined) => { readonly reason: string; readonly hint: string },
+  podHint?: string,
 ])[] = [
   [
     /ALTNAME_INVALID|HOSTNAME_MISMATCH/,
@@ -20,6 +22,7 @@ const FAULTS: readonly (readonly [
       reason: `has a certificate for other names${namesOf(shown)}`,
       hint: `Use one of these in the address; or say which one it must be: server-name in quorate.yaml, or ${cliVariable('TLS_SERVER_NAME')}.`,
     }),
+    POD_HINTS.wrongName,
   ],
   [
     /^CERT_HAS_EXPIRED$/,
@@ -47,6 +50,7 @@ const FAULTS: readonly (readonly [
       reason: 'does not speak TLS',
       hint: 'If it speaks plain http, write http:// before its address: without that, https is meant. Tokens and shares then travel in clear: do so on this machine only.',
     }),
+    POD_HINTS.noTls,
   ],
   [
     /ALERT_(?:CERTIFICATE_REQUIRED|BAD_CERTIFICATE|UNKNOWN_CA|CERTIFICATE_(?:UNKNOWN|EXPIRED|REVOKED))/,
@@ -69,10 +73,11 @@ const FAULTS: readonly (readonly [
 ];
 
 /** An error for a connection that TLS refused. @param shown the certificate of the other side, where it came to that. */
-export function tlsError(name: string, code: string, shown?: X509Certificate): QuorateError {
-  const known = FAULTS.find(([pattern]) => pattern.test(code))?.[1](shown);
+export function tlsError(name: string, code: string, shown?: X509Certificate, isPod = false): QuorateError {
+  const [, describe, podHint] = FAULTS.find(([pattern]) => pattern.test(code)) ?? [];
+  const known = describe?.(shown);
   const { reason, hint } = known ?? { reason: `is not proved to be the right server (${code})`, hint: authorityHint() };
-  return new QuorateError('server-identity', `${name} ${reason}`, { hint });
+  return new QuorateError('server-identity', `${name} ${reason}`, { hint: isPod ? (podHint ?? hint) : hint });
 }
 
 /** `: a.example, 10.0.0.1`, or nothing where it has none. */

@@ -27,6 +27,8 @@ export interface TlsIdentity {
   readonly context: SecureContext;
   /** The name or address that the certificate must be for. */
   readonly expected: string;
+  /** A pod's DNS names, each of which is as good as `expected`. */
+  readonly podNames: readonly string[];
   /** Lower-case hexadecimal. */
   readonly pin: string | undefined;
   /** False when the pin stands in for authority, name and dates. */
@@ -47,6 +49,7 @@ export async function loadIdentity(settings: PeerSettings, address: Address): Pr
     // A pin alone needs no authority at all.
     context: await secureContext(settings, ca ?? (pin === undefined ? undefined : [])),
     expected: settings.serverName ?? address.host,
+    podNames: settings.serverName === undefined ? (settings.pod?.dnsNames ?? []) : [],
     pin,
     checkAuthority: pin === undefined || ca !== undefined,
   };
@@ -58,6 +61,11 @@ export async function loadProxyContext(settings: PeerSettings): Promise<SecureCo
   return secureContext({ name, address }, [...defaultAuthorities(), ...((await readConfiguredCas(settings)) ?? [])]);
 }
 
+/** Returns the CAs against which a peer is verified, in PEM: none where a pin stands in for them. */
+export async function readTrustedCas(settings: PeerSettings): Promise<readonly string[]> {
+  return (await readConfiguredCas(settings)) ?? (settings.pin === undefined ? defaultAuthorities() : []);
+}
+
 async function readConfiguredCas({ ca, authorities }: PeerSettings): Promise<readonly string[] | undefined> {
   if (ca !== undefined) return readAuthorities(ca);
   return authorities === undefined ? undefined : unbroken(Buffer.from(authorities), 'what is given for an authority');
@@ -67,7 +75,7 @@ async function readConfiguredCas({ ca, authorities }: PeerSettings): Promise<rea
  * Starts a TLS connection. The caller waits for `secureConnect` and then calls `refusal` before it sends a byte.
  * Node judges the certificate, and does not end the connection itself: what it refuses could then not be looked at.
  * NODE_TLS_REJECT_UNAUTHORIZED means nothing here.
- * @param tunnel a connection to the peer through a proxy.
+ * @param tunnel a connection to the peer through a proxy or kubectl.
  */
 export function openTls(address: Address, identity: TlsIdentity, tunnel?: Socket): TLSSocket {
   const { expected } = identity;
@@ -77,10 +85,21 @@ export function openTls(address: Address, identity: TlsIdentity, tunnel?: Socket
     socket: tunnel,
     secureContext: identity.context,
     rejectUnauthorized: false,
-    checkServerIdentity: (_host: string, certificate: PeerCertificate) => checkServerIdentity(expected, certificate),
+    checkServerIdentity: (_host: string, certificate: PeerCertificate) =>
+      findPodName(identity, certificate) === undefined ? checkServerIdentity(expected, certificate) : undefined,
     ALPNProtocols: ['http/1.1'],
     ...(isAddressLiteral(expected) ? {} : { servername: expected }),
   });
+}
+
+/** Returns the first of a pod's DNS names for which a certificate is valid. */
+export function findPodName({ podNames }: TlsIdentity, certificate: PeerCertificate): string | undefined {
+  // Node rejects a wildcard before a single label. Go accepts it, and the charts' guides use *.vault-internal.
+  const listed = (certificate.subjectaltname ?? '').split(', ');
+  return podNames.find(
+    (name) =>
+      checkServerIdentity(name, certificate) === undefined || listed.includes(`DNS:${name.replace(/^[^.]+\./, '*.')}`),
+  );
 }
 
 /** SHA-256 of the leaf certificate that the other side of `socket` showed, in hexadecimal. */
@@ -90,10 +109,15 @@ export function leafFingerprint(socket: TLSSocket): string | undefined {
 }
 
 /** Why a connection that was made must not be used, or undefined when it may. */
-export function refusal(name: string, socket: TLSSocket, identity: TlsIdentity): QuorateError | undefined {
+export function refusal(
+  name: string,
+  socket: TLSSocket,
+  identity: TlsIdentity,
+  isPod = false,
+): QuorateError | undefined {
   // Node's code for it, which its types take for an error.
   if (identity.checkAuthority && !socket.authorized)
-    return tlsError(name, String(socket.authorizationError), socket.getPeerX509Certificate());
+    return tlsError(name, String(socket.authorizationError), socket.getPeerX509Certificate(), isPod);
   if (identity.pin === undefined || leafFingerprint(socket) === identity.pin) return undefined;
   return new QuorateError('server-identity', `${name} has another certificate than the pinned one`, {
     hint: 'Was it renewed? Then compare the new one with whoever runs the server, and pin that. Else somebody may be in between.',

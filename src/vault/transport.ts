@@ -4,6 +4,8 @@ import { type Address, parseAddress } from './address.ts';
 import { type Abandonable, connectionError, PeerAgent } from './connection.ts';
 import { joined } from '../core/bytes.ts';
 import { isQuorateError, QuorateError } from '../core/errors.ts';
+import { POD_HINTS } from './kubernetes/hints.ts';
+import type { PortForwarder } from './kubernetes/port-forward.ts';
 import type { UploadSource } from './peer.ts';
 import type { PeerSettings } from './settings.ts';
 import { refuseStranger } from './strangers.ts';
@@ -60,18 +62,25 @@ export class Transport {
   readonly address: Address;
   readonly #settings: PeerSettings;
   #agent: Promise<PeerAgent> | undefined;
+  #portForwarder: PortForwarder | undefined;
   #certificate: string | undefined;
+  #certificateName: string | undefined;
 
   /** @throws QuorateError `usage` for a bad address. Files are read at the first request. */
   constructor(settings: PeerSettings) {
     this.address = parseAddress(settings.address);
     const { proxy: _proxy, ignoredProxyVariable: _variable, ...direct } = settings;
-    this.#settings = this.address.kind === 'unix' ? direct : settings;
+    this.#settings = this.address.kind === 'unix' || settings.pod !== undefined ? direct : settings;
   }
 
   /** SHA-256 of the leaf certificate of the newest connection. */
   get certificate(): string | undefined {
     return this.#certificate;
+  }
+
+  /** The name for which that certificate was verified. */
+  get certificateName(): string | undefined {
+    return this.#certificateName;
   }
 
   async request(request: TransportRequest): Promise<TransportReply> {
@@ -103,8 +112,14 @@ export class Transport {
     }
   }
 
-  /** Ends idle connections. The transport can be used again. */
+  /** Closes the connections, and stops a pod's kubectl. The transport can be used again. */
   close(): void {
+    this.reconnect();
+    this.#portForwarder?.close();
+  }
+
+  /** Closes the connections, so that the next request opens a new one. */
+  reconnect(): void {
     const agent = this.#agent;
     this.#agent = undefined;
     agent?.then(
@@ -119,7 +134,8 @@ export class Transport {
     for (let attempt = 1; ; attempt += 1) {
       try {
         return await this.#following(request, signal);
-      } catch (error) {
+      } catch (cause) {
+        const error = this.#portForwarder === undefined ? cause : await this.#portForwarder.diagnose(cause);
         throwIfStopped(signal);
         const again = request.repeatable && attempt < TRIES && isQuorateError(error, 'server-unreachable');
         if (!again) throw error;
@@ -131,14 +147,17 @@ export class Transport {
 
   async #following(request: TransportRequest, signal: AbortSignal): Promise<TransportReply> {
     const reply = await this.#exchange(request, request.target, signal);
-    refuseStranger(this.#settings.name, this.address, reply);
+    const isPod = this.#settings.pod !== undefined;
+    refuseStranger(this.#settings.name, this.address, reply, isPod);
     if (!REDIRECTS.has(reply.status)) return reply;
     const target = request.repeatable ? this.#redirectTarget(reply) : undefined;
     reply.body.fill(0);
     const second = target === undefined ? undefined : await this.#exchange(request, target, signal);
     if (second !== undefined && !REDIRECTS.has(second.status)) return second;
     throw new QuorateError('server-redirect', `${this.#settings.name} sends the request on elsewhere`, {
-      hint: 'quorate speaks to each peer directly. Give the address of the peer itself, not of a load balancer.',
+      hint: isPod
+        ? POD_HINTS.redirect
+        : 'quorate speaks to each peer directly. Give the address of the peer itself, not of a load balancer.',
     });
   }
 
@@ -221,16 +240,22 @@ export class Transport {
     if (address.kind !== 'https' && settings.pin !== undefined) {
       throw new QuorateError('usage', `${settings.name} has a pinned certificate, but its address is not https`);
     }
-    const { proxy, ignoredProxyVariable } = settings;
+    const { proxy, ignoredProxyVariable, pod } = settings;
+    if (pod !== undefined) {
+      const { PortForwarder } = await import('./kubernetes/port-forward.ts');
+      this.#portForwarder ??= new PortForwarder({ kubectl: pod.kubectl, pod: pod.name, port: address.port });
+    }
     return new PeerAgent({
       name: settings.name,
       address,
       identity: address.kind === 'https' ? await loadIdentity(settings, address) : undefined,
+      portForwarder: this.#portForwarder,
       proxy,
       proxyContext: proxy?.protocol === 'https' ? await loadProxyContext(settings) : undefined,
       ignoredProxyVariable,
       timeout: CONNECT_TIMEOUT,
-      onCertificate: (fingerprint) => {
+      onCertificate: (fingerprint, name) => {
+        this.#certificateName = name;
         this.#certificate = fingerprint;
       },
     });

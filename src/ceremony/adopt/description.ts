@@ -10,7 +10,7 @@ export interface Description {
   readonly name: string;
   /** Where the file describes the cluster already: only those that it lacks. */
   readonly peers: readonly Located[];
-  readonly connection: Pick<ClusterConfig, 'ca' | 'client-certificate' | 'client-key'>;
+  readonly connection: Pick<ClusterConfig, 'kubernetes' | 'ca' | 'client-certificate' | 'client-key'>;
   readonly clusterId: string;
   readonly roster: string;
   readonly auth?: AuthSettings;
@@ -28,7 +28,8 @@ export function describeCluster(text: string | undefined, description: Descripti
   const { name, peers, connection, clusterId, roster, auth } = description;
   const listed = peers.map((peer) => defined(peer));
   const settings = defined({ 'cluster-id': clusterId, roster, auth });
-  const whole = { [name]: { peers: listed, ...defined(connection), ...settings } };
+  const located = connection.kubernetes === undefined ? { peers: listed } : {};
+  const whole = { [name]: { ...located, ...defined(connection), ...settings } };
   if (text === undefined) return renderYaml({ clusters: whole }, { comment: ABOUT });
   if (!hasEntry(text, ['clusters', name])) return appendYaml(text, ['clusters'], whole);
   const more = listed.length === 0 ? text : appendYaml(text, ['clusters', name, 'peers'], listed);

@@ -10,6 +10,7 @@ import { readText, rewriteFile, writeExclusive } from '../../core/files/files.ts
 import { shownPath } from '../../core/layout.ts';
 import { DRILL, enrollCommands, type Outcome, outcomeLines } from './adopt/closing.ts';
 import { applyToCluster, type ClusterSide, compareCluster, requireRights } from './adopt/cluster-side.ts';
+import { kubernetesOptions } from './adopt/kubernetes.ts';
 import { findPeers } from './adopt/peers.ts';
 import { findRefusedLogin } from './adopt/refused-login.ts';
 import { findSubject, likelyName, logInAsAdministrator } from './adopt/subject.ts';
@@ -17,6 +18,7 @@ import { agree, changeLines } from '../../cli/changes.ts';
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { defineCommand } from '../../cli/command.ts';
 import type { ConnectedCluster } from '../../cli/connect-cluster.ts';
+import { PLAINTEXT_NOTICE } from '../../vault/kubernetes/hints.ts';
 import { failed, type Finding } from '../findings.ts';
 
 const NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/;
@@ -30,17 +32,22 @@ export const command = defineCommand({
       description: 'one of its servers, or each of them (default: quorate.yaml, else VAULT_ADDR or BAO_ADDR)',
     },
     'cluster': { value: 'NAME', description: 'what quorate.yaml calls it, or is to call it' },
-    'ca': clusterOptions.ca,
+    'ca': { ...clusterOptions.ca, description: "the servers' CA, a PEM file or a folder of them" },
     'pin': clusterOptions.pin,
+    ...kubernetesOptions,
     ...loginOption,
     'own-login': { description: 'make no login for ceremonies: who runs one uses their own, with the policy ceremony' },
-    'audit-file': { value: 'PATH', description: 'where the servers are to write their audit log, if they have none' },
+    'audit-file': {
+      value: 'PATH',
+      description: "the servers' audit log, if they have none; without it, --yes creates no audit device",
+    },
     'check': { description: 'only look: exit 5 when something is missing' },
     'yes': { description: 'write and change without asking' },
   },
   examples: [
     { command: 'quorate adopt', text: 'the cluster that vault and bao speak to; shows every change, and asks' },
     { command: 'quorate adopt --address https://vault-1.example:8200 --ca ca.pem', text: 'another one' },
+    { command: 'quorate adopt --kube-namespace vault --ca ca.pem', text: 'one that a Helm chart installed' },
     { command: 'quorate adopt --check', text: 'for a nightly job: exit 5 when something is missing' },
   ],
   async run(context, values) {
@@ -50,11 +57,17 @@ export const command = defineCommand({
     const subject = await findSubject(context, values);
     const { existing, described, config, unwritten } = subject;
     const { file: configFile } = unwritten;
+    const { kubernetes } = described;
+    const location =
+      kubernetes === undefined
+        ? `behind ${described.peers.map(({ address }) => address).join(', ')}`
+        : `in the namespace ${kubernetes.namespace} of the context ${kubernetes.context}`;
     output.say(
       existing === undefined
-        ? `Looking at the cluster behind ${described.peers.map(({ address }) => address).join(', ')}`
+        ? `Looking at the cluster ${location}`
         : `Looking at ${subject.name ?? ''}, as ${shownPath(context.cwd, configFile)} describes it`,
     );
+    if (kubernetes?.['accept-plaintext'] === true) output.warn(PLAINTEXT_NOTICE);
     const administrator = await logInAsAdministrator(context, subject, values);
     const { seal } = administrator;
     try {
@@ -75,6 +88,7 @@ export const command = defineCommand({
       const near = (path: string | undefined): string | undefined =>
         path === undefined ? undefined : shownPath(folder, path);
       const connection = {
+        kubernetes,
         'ca': near(described.ca),
         'client-certificate': near(described['client-certificate']),
         'client-key': near(described['client-key']),
@@ -125,7 +139,10 @@ export const command = defineCommand({
       const rosterFile = near(existing?.roster) ?? description.roster;
       const outcome: Outcome = {
         cluster: name,
-        peers: whole.peers.map((peer) => ({ name: peer.name, address: peer.address })),
+        peers: (kubernetes === undefined ? whole : cluster).peers.map((peer) => ({
+          name: peer.name,
+          address: peer.address,
+        })),
         file: { path: shownPath(context.cwd, configFile), state: file },
         changes: [
           ...side.changes.map(({ resource, state, lines }) => ({ path: resource.path, state, lines })),

@@ -1,6 +1,7 @@
 import { resolve } from 'node:path';
 import { defined } from '../../core/defined.ts';
 import { CONFIG_FILE, type ClusterConfig } from '../../config/config.ts';
+import type { KubernetesConfig } from '../../config/kubernetes.ts';
 import {
   connectCluster,
   DEFAULT_POLICY,
@@ -9,7 +10,8 @@ import {
   type ConnectedCluster,
 } from '../connect-cluster.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { readVariable } from '../../vault/environment.ts';
+import { readTlsVariables, readVariable } from '../../vault/environment.ts';
+import type { PeerSettings } from '../../vault/settings.ts';
 import { parsePin } from '../../vault/tls.ts';
 
 type Env = Readonly<Record<string, string | undefined>>;
@@ -23,7 +25,9 @@ export interface Unwritten {
    * undefined for none. @throws QuorateError `usage`, `environment-hostile`.
    */
   servers(choice: ClusterChoice): ClusterConfig | undefined;
-  /** A cluster that is described so. Connects lazily: nothing is sent yet. @throws QuorateError `usage`. */
+  /** The same for a cluster in Kubernetes. @throws QuorateError `usage`, `environment-hostile`. */
+  pods(kubernetes: KubernetesConfig, ca: string | undefined): ClusterConfig;
+  /** Connects to a described cluster. Nothing is sent to its servers yet. @throws QuorateError as `connectCluster`. */
   cluster(name: string, described: ClusterConfig, login?: string): Promise<ConnectedCluster>;
 }
 
@@ -33,14 +37,22 @@ export function unwritten(
   cwd: string,
   named: string | undefined,
   keep: (cluster: ConnectedCluster) => ConnectedCluster,
+  signal?: AbortSignal,
 ): Unwritten {
   const file = resolve(cwd, named ?? CONFIG_FILE);
   return {
     file,
     servers: (choice) => describeServers(choice, env, cwd),
+    pods(kubernetes, ca) {
+      const tls =
+        kubernetes['accept-plaintext'] === true
+          ? {}
+          : describeTls({ ...readTlsVariables(env), ...defined({ ca }) }, cwd);
+      return { kubernetes, ...tls, peers: [], auth: { method: 'token' }, namespaces: [] };
+    },
     async cluster(name, described, login) {
       const config = { clusters: { [name]: described }, policy: DEFAULT_POLICY, file };
-      return keep(await connectCluster({ cluster: name, ...defined({ login }) }, config, env, cwd));
+      return keep(await connectCluster({ cluster: name, ...defined({ login }) }, config, env, cwd, signal));
     },
   };
 }
@@ -50,20 +62,8 @@ function describeServers(choice: ClusterChoice, env: Env, cwd: string): ClusterC
   const settings = addresses.map((address) => singleServer(address, choice, env, cwd));
   const [first] = settings;
   if (first === undefined) return undefined;
-  if (first.ca === undefined && first.authorities !== undefined) {
-    throw new QuorateError(
-      'usage',
-      'BAO_CACERT_BYTES or VAULT_CACERT_BYTES holds the authority: quorate.yaml needs a file',
-      { hint: 'Write it to one: printenv VAULT_CACERT_BYTES > ca.pem. Then give --ca ca.pem.' },
-    );
-  }
-  const path = (name: string | undefined): string | undefined => (name === undefined ? undefined : resolve(cwd, name));
   return {
-    ...defined({
-      'ca': path(first.ca),
-      'client-certificate': path(first.clientCertificate),
-      'client-key': path(first.clientKey),
-    }),
+    ...describeTls(first, cwd),
     peers: settings.map(({ address, pin, serverName }, index) => ({
       name: `address-${index + 1}`,
       address: withScheme(address),
@@ -73,6 +73,25 @@ function describeServers(choice: ClusterChoice, env: Env, cwd: string): ClusterC
     auth: { method: 'token' },
     namespaces: [],
   };
+}
+
+function describeTls(
+  settings: Partial<PeerSettings>,
+  cwd: string,
+): Pick<ClusterConfig, 'ca' | 'client-certificate' | 'client-key'> {
+  if (settings.ca === undefined && settings.authorities !== undefined) {
+    throw new QuorateError(
+      'usage',
+      'BAO_CACERT_BYTES or VAULT_CACERT_BYTES holds the authority: quorate.yaml needs a file',
+      { hint: 'Write it to one: printenv VAULT_CACERT_BYTES > ca.pem. Then give --ca ca.pem.' },
+    );
+  }
+  const path = (name: string | undefined): string | undefined => (name === undefined ? undefined : resolve(cwd, name));
+  return defined({
+    'ca': path(settings.ca),
+    'client-certificate': path(settings.clientCertificate),
+    'client-key': path(settings.clientKey),
+  });
 }
 
 /** As `bao` takes it, in the form that quorate.yaml has. */

@@ -4,6 +4,7 @@ import { likelyAddress, type Located, locate, type Lost, type Place } from '../.
 import { hostOf, nameByAddress, plainName, readNodes } from '../../adopt/nodes.ts';
 import type { Context } from '../../../cli/context.ts';
 import { QuorateError } from '../../../core/errors.ts';
+import { checkPods } from './kubernetes.ts';
 import type { Administrator, Subject } from './subject.ts';
 
 interface FoundPeers {
@@ -27,9 +28,13 @@ interface FindOptions {
 export async function findPeers(
   context: Context,
   { existing, described, unwritten }: Subject,
-  { session, seal }: Administrator,
+  { session, peers, seal }: Administrator,
   { explicit, check }: FindOptions,
 ): Promise<FoundPeers> {
+  if (described.kubernetes !== undefined) {
+    await checkPods(context, peers, session, seal.clusterId);
+    return { added: [], lost: [] };
+  }
   const { signal, output, prompts } = context;
   const { nodes, complete } = await readNodes(session, signal);
   const names = described.peers.map((peer) => peer['server-name'] ?? hostOf(peer.address));

@@ -1,16 +1,19 @@
 import { existsSync } from 'node:fs';
+import { isDeepStrictEqual } from 'node:util';
 import type { ClusterChoice } from '../../../cli/connect-cluster.ts';
 import { defined } from '../../../core/defined.ts';
 import { hostOf, plainName } from '../../adopt/nodes.ts';
 import { surveyPeers } from '../../survey.ts';
 import { chooseCluster, type ClusterConfig, type Config } from '../../../config/config.ts';
+import type { KubernetesConfig } from '../../../config/kubernetes.ts';
 import type { Unwritten } from '../../../cli/connect-cluster/unwritten.ts';
 import type { Context } from '../../../cli/context.ts';
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
-import type { Session, SealStatus } from '../../../vault/peer.ts';
+import type { Peer, Session, SealStatus } from '../../../vault/peer.ts';
 import { cliVariable, serverCli } from '../../../vault/server-cli.ts';
+import { type KubernetesValues, readKubernetesOptions } from './kubernetes.ts';
 
-interface SubjectValues {
+interface SubjectValues extends KubernetesValues {
   readonly cluster?: string;
   readonly address?: readonly string[];
   readonly ca?: string;
@@ -30,20 +33,28 @@ export interface Subject {
 }
 
 /**
- * `--address`, else what quorate.yaml describes, else the environment's server, else what the person at the terminal says.
+ * `--address` or the Kubernetes options, else what quorate.yaml describes, else the environment's server, else what the person at the terminal says.
  * @throws QuorateError `usage`, `cluster-unknown`, `document-invalid`.
  */
 export async function findSubject(context: Context, values: SubjectValues): Promise<Subject> {
   const { cluster: name, address } = values;
   const unwritten = await context.unwritten();
   const config = existsSync(unwritten.file) ? await context.config() : undefined;
-  if (config !== undefined && address !== undefined && name === undefined) {
-    throw new QuorateError('usage', 'quorate.yaml is there already: which cluster is it that answers at --address?', {
+  const kubernetes = await readKubernetesOptions(context, values);
+  if (config !== undefined && (address ?? kubernetes) !== undefined && name === undefined) {
+    const where = kubernetes === undefined ? 'answers at --address' : 'runs in these pods';
+    throw new QuorateError('usage', `quorate.yaml is there already: which cluster is it that ${where}?`, {
       hint: `Name it with --cluster: ${Object.keys(config.clusters).join(', ')}, or a new name to add another one.`,
     });
   }
   const listed = config !== undefined && (name === undefined || Object.hasOwn(config.clusters, name));
   const existing = listed ? chooseCluster(config, name) : undefined;
+  const pods = kubernetes ?? existing?.cluster.kubernetes;
+  if (pods !== undefined) {
+    assertOnlyPods(values, pods, existing);
+    const described = existing?.cluster ?? unwritten.pods(pods, values.ca);
+    return { config, name: existing?.name ?? name, existing: existing?.cluster, described, unwritten };
+  }
   const given = defined({ ca: values.ca, pin: values.pin, address });
   const more = existing === undefined || address !== undefined ? unwritten.servers(given) : undefined;
   if (existing !== undefined) {
@@ -55,10 +66,39 @@ export async function findSubject(context: Context, values: SubjectValues): Prom
   return { config, name, existing: undefined, described: more ?? (await askAddress(context, given)), unwritten };
 }
 
+/** @throws QuorateError `usage` for options that would be ignored, because they contradict the pods or quorate.yaml. */
+function assertOnlyPods(
+  values: SubjectValues,
+  pods: KubernetesConfig,
+  existing: { readonly name: string; readonly cluster: ClusterConfig } | undefined,
+): void {
+  if (values.address !== undefined || values.pin !== undefined) {
+    throw new QuorateError('usage', '--address and --pin do not apply to a cluster in Kubernetes', {
+      hint: 'Leave them out: kubectl finds the pods, and --ca names their CA.',
+    });
+  }
+  if (values.ca !== undefined && pods['accept-plaintext'] === true) {
+    throw new QuorateError('usage', '--ca does not apply to pods without TLS', {
+      hint: 'If the pods have TLS, leave out accept-plaintext.',
+    });
+  }
+  if (existing === undefined) return;
+  const locate = (one: KubernetesConfig | undefined): unknown[] => [
+    one?.context,
+    one?.namespace,
+    one?.selector,
+    one?.['accept-plaintext'] === true,
+  ];
+  if (isDeepStrictEqual(locate(pods), locate(existing.cluster.kubernetes))) return;
+  throw new QuorateError('usage', `the Kubernetes options differ from the entry of ${existing.name} in quorate.yaml`, {
+    hint: 'Leave the options out, edit the entry, or give --cluster with a new name.',
+  });
+}
+
 async function askAddress(context: Context, given: ClusterChoice): Promise<ClusterConfig> {
   if (!context.prompts.interactive) {
     throw new QuorateError('cluster-unknown', 'nothing says which cluster is meant', {
-      hint: 'Set VAULT_ADDR or BAO_ADDR as for vault and bao, or give --address https://vault-1.example:8200.',
+      hint: 'Set VAULT_ADDR or BAO_ADDR as for vault and bao, or give --address https://vault-1.example:8200, or --kube-namespace NAME.',
     });
   }
   const address = await context.prompts.text('Address of one of its servers, such as https://vault-1.example:8200');
@@ -70,6 +110,8 @@ async function askAddress(context: Context, given: ClusterChoice): Promise<Clust
 /** The administrator's login, and what the server that took it says of the cluster. */
 export interface Administrator {
   readonly session: Session;
+  /** The peers that were known before the login. In Kubernetes these are all pods. */
+  readonly peers: readonly Peer[];
   readonly seal: SealStatus & { readonly clusterId: string };
   /** It is the login of ceremonies, which can look at most things and set up none. */
   readonly limited: boolean;
@@ -94,12 +136,12 @@ export async function logInAsAdministrator(
   const instead = existing?.auth.method === 'token' || login !== undefined ? undefined : existing?.auth;
   try {
     const { session } = await context.login(open.peer, own);
-    return { session, seal, limited: false };
+    return { session, peers: cluster.peers, seal, limited: false };
   } catch (error) {
     if (!isQuorateError(error, 'token-missing')) throw error;
     if (instead !== undefined) {
       const { session } = await context.login(open.peer, instead).catch(explainRefusal);
-      return { session, seal, limited: true };
+      return { session, peers: cluster.peers, seal, limited: true };
     }
     throw new QuorateError('token-missing', 'adopting a cluster takes a login of its administrator', {
       hint: `Log in with ${serverCli()} login, or give --login userpass,username=NAME. ${cliVariable('TOKEN')} counts too.`,
@@ -139,5 +181,5 @@ export function likelyName({ config, described }: Subject, { clusterName, flavou
   const [peer] = described.peers;
   const wanted = own === '' ? (flavour === 'openbao' ? 'openbao' : 'vault') : own;
   const taken = Object.hasOwn(config?.clusters ?? {}, wanted);
-  return taken ? plainName(`${wanted}-${hostOf(peer?.address ?? '')}`) : wanted;
+  return taken ? plainName(`${wanted}-${described.kubernetes?.namespace ?? hostOf(peer?.address ?? '')}`) : wanted;
 }

@@ -1,6 +1,7 @@
 import { join } from 'node:path';
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
 import { readSecretFile } from '../../../core/files/files.ts';
+import { isAccepted } from '../../findings.ts';
 import { type Run, runWith, type Step } from '../../kind.ts';
 import { lookUntil } from '../../look-until.ts';
 import { describeState, isOpen, type PeerSurvey, surveyCluster } from '../../survey.ts';
@@ -9,6 +10,7 @@ import { takersOf, waitForFollowers } from '../../unseal/takers.ts';
 import { unsealPeers } from '../../unseal/unsealing.ts';
 import { JOIN_TIMEOUT } from '../../unseal/waiting.ts';
 import { shareFile } from './initialise.ts';
+import { whileJoiningPods } from './join-pods.ts';
 import { rosterOfProofs } from './roster.ts';
 import type { InitScript } from './script.ts';
 
@@ -29,31 +31,40 @@ export function unsealStep(script: InitScript): Step {
       return true;
     },
     async run(run) {
-      const surveys = await surveyCluster(run);
-      const [first] = surveys;
-      if (first?.seal !== undefined && first.seal.type !== 'shamir') {
-        await waitForAutoUnseal(run);
-      } else {
-        refuseOtherNumbers(script, surveys);
-        const { sealed } = await takersOf(run, surveys, { joining: true });
-        const left = await unsealPeers(
-          script['insecure-plain-shares'] ? withPlainShares(run, script) : withIssuedShares(run, script),
-          sealed,
-          {
-            set: { name: 'the shares', roster: rosterOfProofs(script, run, false) },
-            hold: true,
-          },
-        ).catch(async (error: unknown) => {
-          if (isQuorateError(error, 'shares-wrong')) await refuseApart(run);
-          throw error;
-        });
-        if (left.length > 0) await refuseApart(run);
-        const behind = left.length > 0 ? left : await waitForFollowers(run, JOIN_TIMEOUT);
-        if (behind.length > 0) throw stillSealed(behind);
-      }
+      await whileJoiningPods(run, () => unsealAll(run, script));
+      await assertPodsOpen(run);
       await assertOneCluster(run, run.cluster.peers);
     },
   };
+}
+
+async function unsealAll(run: Run, script: InitScript): Promise<void> {
+  const surveys = await surveyCluster(run);
+  const [first] = surveys;
+  if (first?.seal !== undefined && first.seal.type !== 'shamir') {
+    await waitForAutoUnseal(run);
+    return;
+  }
+  refuseOtherNumbers(script, surveys);
+  const { sealed } = await takersOf(run, surveys, { joining: true });
+  const left = await unsealPeers(
+    script['insecure-plain-shares'] ? withPlainShares(run, script) : withIssuedShares(run, script),
+    sealed,
+    { set: { name: 'the shares', roster: rosterOfProofs(script, run, false) }, hold: true },
+  ).catch(async (error: unknown) => {
+    if (isQuorateError(error, 'shares-wrong')) await refuseApart(run);
+    throw error;
+  });
+  if (left.length > 0) await refuseApart(run);
+  const behind = left.length > 0 ? left : await waitForFollowers(run, JOIN_TIMEOUT);
+  if (behind.length > 0) throw stillSealed(behind);
+}
+
+/** A pod that restarts after the preflight must not be left out unnoticed. */
+async function assertPodsOpen(run: Run): Promise<void> {
+  if (isAccepted(run, 'reachable') || run.cluster.peers.every(({ settings }) => settings.pod === undefined)) return;
+  const closed = (await surveyCluster(run)).filter((one) => !isOpen(one));
+  if (closed.length > 0) throw stillSealed(closed.map((one) => ({ peer: one.peer.name, why: describeState(one) })));
 }
 
 /** Custodians are asked by name, and their issued files lie beside the record. */

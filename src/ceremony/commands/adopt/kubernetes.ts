@@ -1,0 +1,96 @@
+import * as v from 'valibot';
+import { askPeer } from '../../adopt/ask-peer.ts';
+import { hostOf, readNodes } from '../../adopt/nodes.ts';
+import { named } from '../../unseal/target.ts';
+import type { Context } from '../../../cli/context.ts';
+import { buildKubectlEnvironment } from '../../../cli/connect-cluster/kubernetes.ts';
+import { type KubernetesConfig, kubernetesSchema } from '../../../config/kubernetes.ts';
+import { defined } from '../../../core/defined.ts';
+import { QuorateError } from '../../../core/errors.ts';
+import { isTokenLike } from '../../../core/secret-shapes.ts';
+import { readVariable } from '../../../vault/environment.ts';
+import { readCurrentContext } from '../../../vault/kubernetes/kubectl.ts';
+import type { Peer, Session } from '../../../vault/peer.ts';
+import { serverCli } from '../../../vault/server-cli.ts';
+
+/** Matches the servers and the StatefulSet of both Helm charts, and neither the agent injector nor the CSI provider. */
+const CHART_SELECTOR = 'app.kubernetes.io/name in (vault,openbao)';
+
+export const kubernetesOptions = {
+  'kube-namespace': { value: 'NAME', description: 'the Kubernetes namespace of its pods, which kubectl reaches' },
+  'kube-context': { value: 'NAME', description: "kubectl's context (default: the current one)" },
+  'kube-selector': { value: 'LABELS', description: "the labels of its pods (default: the Helm charts')" },
+  'accept-plaintext': { description: 'accept pods without TLS: Kubernetes then sees shares and tokens' },
+} as const;
+
+export interface KubernetesValues {
+  readonly 'kube-namespace'?: string;
+  readonly 'kube-context'?: string;
+  readonly 'kube-selector'?: string;
+  readonly 'accept-plaintext'?: boolean;
+}
+
+/**
+ * Returns the `kubernetes` entry that the options describe, or undefined if none of them is given.
+ * @throws QuorateError `usage`; as `readCurrentContext`.
+ */
+export async function readKubernetesOptions(
+  { env, signal }: Context,
+  values: KubernetesValues,
+): Promise<KubernetesConfig | undefined> {
+  const { 'kube-namespace': namespace, 'kube-context': context, 'kube-selector': selector } = values;
+  const isPlaintext = values['accept-plaintext'] === true;
+  if (namespace === undefined) {
+    if (context === undefined && selector === undefined && !isPlaintext) return undefined;
+    throw new QuorateError('usage', 'the Kubernetes namespace is missing', { hint: 'Give --kube-namespace NAME.' });
+  }
+  const result = v.safeParse(
+    kubernetesSchema,
+    defined({
+      'context': context ?? (await readCurrentContext(buildKubectlEnvironment(env), signal)),
+      namespace,
+      'selector': selector ?? CHART_SELECTOR,
+      'server-name': isPlaintext ? undefined : readVariable(env, 'TLS_SERVER_NAME'),
+      'accept-plaintext': isPlaintext ? true : undefined,
+    }),
+  );
+  if (!result.success) {
+    const [issue] = result.issues;
+    throw new QuorateError('usage', `the Kubernetes ${v.getDotPath(issue) ?? ''} is not valid`, {
+      hint: `Expected: ${issue.message}.`,
+    });
+  }
+  if ([namespace, context, selector].some((value) => value !== undefined && isTokenLike(value))) {
+    throw new QuorateError('usage', 'a Kubernetes option looks like a token, and is not shown', {
+      hint: 'If it is a token, treat it as compromised: it is in the history of your shell.',
+    });
+  }
+  return result.output;
+}
+
+/**
+ * Checks that the pods are the whole cluster, and warns of each pod that cannot be used now.
+ * @throws QuorateError `cluster-mismatch`.
+ */
+export async function checkPods(
+  { output, signal }: Context,
+  pods: readonly Peer[],
+  session: Session,
+  clusterId: string,
+): Promise<void> {
+  for (const pod of pods) {
+    const answer = await askPeer(pod, session, clusterId, signal);
+    if (!answer.usable) output.warn(named(pod.name, answer.why));
+  }
+  const { nodes } = await readNodes(session, signal);
+  if (nodes.length === 0 && (await session.peer.leader({ signal })).haEnabled) {
+    output.warn("this token may not list the cluster's members: not checked that every member is one of the pods");
+  }
+  if (nodes.length <= pods.length) return;
+  const isPod = (host: string): boolean => pods.some(({ name }) => name === host.split('.')[0]);
+  const others = nodes.filter(({ name, clusterAddress }) => !isPod(name) && !isPod(hostOf(clusterAddress)));
+  const names = others.map(({ name }) => name).join(', ');
+  throw new QuorateError('cluster-mismatch', `the cluster has more members than the StatefulSet has pods: ${names}`, {
+    hint: `Scale the StatefulSet up, or remove stale members with ${serverCli()} operator raft remove-peer. If members run elsewhere, give the address of every peer with --address.`,
+  });
+}

@@ -1,0 +1,77 @@
+import { assertFault, isQuorateError, type QuorateError } from '../../../core/errors.ts';
+import { systemClock } from '../../../core/retry.ts';
+import { joinRaftCluster } from '../../../vault/raft-join.ts';
+import type { Peer } from '../../../vault/peer.ts';
+import { note } from '../../acts.ts';
+import type { Run } from '../../kind.ts';
+import { surveyCluster } from '../../survey.ts';
+
+/* The Helm charts configure no retry_join, so quorate joins empty pods itself. */
+
+const POLL_INTERVAL_MS = 1000;
+const SURVEY_TIMEOUT_MS = 10_000;
+
+interface JoinOutcome {
+  /** Every pod has data, or has been joined. */
+  readonly isComplete: boolean;
+  readonly failures: readonly QuorateError[];
+}
+
+/**
+ * Joins the empty pods among `peers` to the active pod, if there is one. Does nothing outside Kubernetes.
+ * @throws QuorateError `cancelled`.
+ */
+export async function joinEmptyPods(run: Run, peers: readonly Peer[] = run.cluster.peers): Promise<JoinOutcome> {
+  if (run.cluster.namespace !== undefined || peers.every(({ settings }) => settings.pod === undefined)) {
+    return { isComplete: true, failures: [] };
+  }
+  const surveys = await surveyCluster(run, SURVEY_TIMEOUT_MS);
+  const pending = surveys.filter(({ peer, seal }) => peers.includes(peer) && seal?.initialised !== true);
+  const [active, rival] = surveys.filter(({ state }) => state === 'active');
+  const expectedId = run.roster?.['cluster-id'];
+  const isForeign = expectedId !== undefined && active?.seal?.clusterId !== expectedId;
+  if (active === undefined || rival !== undefined || isForeign)
+    return { isComplete: pending.length === 0, failures: [] };
+  const failures: QuorateError[] = [];
+  const empty = pending.filter(({ state }) => state === 'uninitialised');
+  for (const { peer } of empty) {
+    const hasJoined = await joinRaftCluster(peer, active.peer, { signal: run.signal }).catch((error: unknown) => {
+      assertFault(error);
+      failures.push(error);
+    });
+    if (hasJoined === true) await note(run, `${peer.name} was told to join ${active.peer.name}.`);
+  }
+  return { isComplete: failures.length === 0 && empty.length === pending.length, failures };
+}
+
+/**
+ * Runs `unseal`, and meanwhile joins empty pods as soon as one pod is active, as retry_join would.
+ * @throws as `unseal`; where that ends in `not-ready` after a failed join, the join's error.
+ */
+export async function whileJoiningPods(run: Run, unseal: () => Promise<void>): Promise<void> {
+  const finished = new AbortController();
+  const reported = new Set<string>();
+  const keepJoining = async (): Promise<QuorateError | undefined> => {
+    for (;;) {
+      const { isComplete, failures } = await joinEmptyPods(run);
+      for (const { message } of failures) {
+        if (!reported.has(message)) run.people.say(`  ${message}. Trying again.`);
+        reported.add(message);
+      }
+      if (!isComplete) await systemClock.sleep(POLL_INTERVAL_MS, finished.signal);
+      if (isComplete || finished.signal.aborted) return failures[0];
+    }
+  };
+  const [unsealed, joined] = await Promise.allSettled([
+    unseal().finally(() => {
+      finished.abort();
+    }),
+    keepJoining(),
+  ]);
+  if (unsealed.status === 'rejected') {
+    const cause =
+      joined.status === 'fulfilled' && isQuorateError(unsealed.reason, 'not-ready') ? joined.value : undefined;
+    throw cause ?? unsealed.reason;
+  }
+  if (joined.status === 'rejected') throw joined.reason;
+}
