@@ -1,5 +1,6 @@
 import { existsSync, globSync, mkdirSync, writeFileSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
+import { forged } from './support/forge.ts';
 import { INSTALLED, type ServerName } from './servers.ts';
 import { DKLS_PACKAGE } from './wallet/programs/dkls-library.ts';
 
@@ -30,6 +31,10 @@ const NEEDS = {
     'the PKCS#11 addon: bin/setup compiles it with the Debian package g++',
   ],
   'postgresql': [() => globSync('/usr/lib/postgresql/*/bin/initdb').length > 0, 'the Debian package postgresql'],
+  'kubectl': [
+    () => forged('kubernetes', 'kubectl') !== undefined && forged('go', 'go') !== undefined,
+    'kubectl, kube-apiserver and Go: bin/setup --extended installs them from conda-forge where micromamba is on PATH',
+  ],
   'dkls': [
     () => existsSync(DKLS_PACKAGE),
     'the DKLs23 library, for non-commercial use only: bin/setup --extended installs it',
@@ -48,6 +53,7 @@ const BY_PATH: readonly (readonly [RegExp, ...Need[]])[] = [
   [/^test\/(?:hsm|released)\/|^test\/rehearsal\/(?:seal|commands\/rehearse)\./, 'softhsm', 'addon'],
   [/^test\/(?:database|action|exec\/commands|credentials\/(?:lifecycle|agent|providers))[/.]/, 'postgresql'],
   [/^test\/(?:canary-wallet|wallet\/commands\/shares\/(?:put|backup|restore|replace-key))\./, 'gnupg', 'ssh'],
+  [/^test\/vault\/kubernetes\//, 'kubectl'],
   [/^test\/wallet\/programs\//, 'dkls'],
   [/^test\/wallet\/disasters\//, 'dkls', 'gnupg', 'softhsm', 'addon'],
 ];

@@ -16,7 +16,7 @@ interface ApiReply {
 }
 
 export interface ApiServer {
-  /** @param body YAML, or JSON, which is the same to it. @param token another one than the administrator's. */
+  /** @param body YAML or JSON; for PATCH, a JSON merge patch. @param token another one than the administrator's. */
   readonly send: (method: string, path: string, body?: string, token?: string) => Promise<ApiReply>;
   readonly address: string;
   /** The authority of its certificate, in PEM. */
@@ -31,7 +31,10 @@ atEnd(() => {
 });
 
 /** A Kubernetes API server over an etcd of its own, on this machine alone. No kubelet runs anything. */
-export async function startApiServer(programs: { readonly server: string; readonly etcd: string }): Promise<ApiServer> {
+export async function startApiServer(
+  programs: { readonly server: string; readonly etcd: string },
+  flags: readonly string[] = [],
+): Promise<ApiServer> {
   const folder = await temporaryFolder();
   const [port = 0, clients = 0, peers = 0] = await freePorts(3);
   const token = randomBytes(16).toString('hex');
@@ -61,6 +64,7 @@ export async function startApiServer(programs: { readonly server: string; readon
     '--service-account-issuer=https://kubernetes.default.svc',
     '--service-cluster-ip-range=10.0.0.0/24',
     '--authorization-mode=RBAC',
+    ...flags,
   ]);
   // It makes its own certificate when it starts.
   const authority = (): Promise<string> => readFile(join(folder, 'tls/apiserver.crt'), 'utf8');
@@ -83,7 +87,7 @@ function ask(
 ): Promise<ApiReply> {
   const headers = {
     'authorization': `Bearer ${token}`,
-    'content-type': 'application/yaml',
+    'content-type': method === 'PATCH' ? 'application/merge-patch+json' : 'application/yaml',
     'accept': 'application/json',
   };
   return new Promise((resolve, reject) => {
