@@ -5,6 +5,8 @@ import { type Kubectl, KUBECTL_TIMEOUT_MS, type KubectlExit, type KubectlProcess
 
 /** The time that kubectl gets to exit and report why a connection broke. */
 const EXIT_TIMEOUT_MS = 1000;
+/** A timeout is not blamed on a newer forward: starting kubectl may have used up the request's time. */
+const MIN_FORWARD_AGE_MS = 10_000;
 const LOOPBACK = '127.0.0.1';
 
 interface ForwardTarget {
@@ -43,10 +45,13 @@ export class PortForwarder {
   /** Replaces the error of a broken connection with kubectl's reason. The next connection gets a new kubectl. */
   async diagnose(error: unknown): Promise<unknown> {
     const forward = this.#current;
-    if (!isUnanswered(error) || forward?.hasListened !== true) return error;
+    if (!isUnanswered(error) || forward?.listeningSince === undefined) return error;
+    if (isQuorateError(error, 'server-timeout')) {
+      if (Date.now() - forward.listeningSince > MIN_FORWARD_AGE_MS) forward.retire();
+      return error;
+    }
     const wait = new AbortController();
-    const timeoutMs = isQuorateError(error, 'server-timeout') ? 0 : EXIT_TIMEOUT_MS;
-    const failure = await Promise.race([forward.failure, systemClock.sleep(timeoutMs, wait.signal)]);
+    const failure = await Promise.race([forward.failure, systemClock.sleep(EXIT_TIMEOUT_MS, wait.signal)]);
     wait.abort();
     forward.retire();
     // Callers retry only unanswered requests, and a new kubectl reports any other problem again.
@@ -65,7 +70,7 @@ class Forward {
   /** Resolves when kubectl has exited, with the reason. */
   readonly failure: Promise<QuorateError>;
   isUsable = true;
-  hasListened = false;
+  listeningSince: number | undefined;
   readonly #child: KubectlProcess;
   /** Undefined if kubectl exits before it listens. */
   readonly #localPort: Promise<number | undefined>;
@@ -77,11 +82,11 @@ class Forward {
     this.#localPort = new Promise((resolve) => (resolvePort = resolve));
     let output = '';
     this.#child = kubectl.start(['port-forward', `--address=${LOOPBACK}`, `pod/${pod}`, `:${port}`], (text) => {
-      if (this.hasListened) return;
+      if (this.listeningSince !== undefined) return;
       output += text;
       const [, localPort] = /^Forwarding from 127\.0\.0\.1:(\d+) /m.exec(output) ?? [];
       if (localPort === undefined) return;
-      this.hasListened = true;
+      this.listeningSince = Date.now();
       clearTimeout(timer);
       resolvePort(Number(localPort));
     });
