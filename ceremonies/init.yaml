@@ -90,7 +90,7 @@ first-writes:
         path "sys/rotate/keyring/config" { capabilities = ["read"] }
         path "sys/rotate" { capabilities = ["create", "update", "sudo"] }
         path "sys/rotate/config" { capabilities = ["read"] }
-        # A change of seal: the leader steps down once all others have the new one.
+        # A restart or a seal migration: the active node steps down after the standbys.
         path "sys/step-down" { capabilities = ["create", "update", "sudo"] }
         # Seals every peer. Take this out where only an operator with another login may.
         path "sys/seal" { capabilities = ["create", "update", "sudo"] }

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isUnanswered, QuorateError } from '../core/errors.ts';
 import type { Run } from './kind.ts';
-import { haveDone } from './acts.ts';
+import { haveDone, note } from './acts.ts';
 import type { ServerTask } from './people.ts';
 import type { Peer } from '../vault/peer.ts';
 
@@ -53,28 +53,36 @@ const WATCH_POLL = 100;
 const LOOK_TIMEOUT = 2000;
 /** A service manager may take its time; a server is away for some tenths of a second at least. */
 const AFTERWARDS = 8000;
+/** A command may return before the server stops, as when a pod has a preStop hook. */
+const AFTER_COMMAND_MS = 30_000;
+
+interface RestartOptions {
+  /**
+   * For a peer that is sealed already, so that only its absence tells, which may be too short to be seen: whether it
+   * reports itself that it was restarted.
+   */
+  readonly isBack?: () => Promise<boolean>;
+  readonly task?: ServerTask;
+  /** The script's restart command, which is run once in place of asking an operator. */
+  readonly command?: string | undefined;
+}
 
 /**
- * Has people restart a server, and sees for itself that it went away or was sealed: one that unseals itself is as it
- * was some seconds later.
- * @param isBack for one that is sealed already, so that only its absence tells, which may be too short to be seen: whether
- *   it says itself that it was restarted.
- * @throws QuorateError `not-ready` when it never went.
+ * Has a server restarted, and sees for itself that it went away or was sealed: one that unseals itself is as it was some
+ * seconds later.
+ * @throws QuorateError `not-ready` when it never went; `program-failed`.
  */
 export async function restartByHand(
   run: Run,
   peer: Peer,
   say: string,
-  {
-    isBack,
-    task = { action: 'restart', peer: peer.name },
-  }: { readonly isBack?: () => Promise<boolean>; readonly task?: ServerTask } = {},
+  { isBack, task = { action: 'restart', peer: peer.name }, command }: RestartOptions = {},
 ): Promise<void> {
-  for (let asked = 0; asked < ASKS; asked += 1) {
+  for (let asked = 0; asked < (command === undefined ? ASKS : 1); asked += 1) {
     const watch = new Watch(peer, isBack !== undefined);
     try {
-      await haveDone(run, say, { task });
-      const deadline = Date.now() + AFTERWARDS;
+      await (command === undefined ? haveDone(run, say, { task }) : runCommand(run, peer, say, command));
+      const deadline = Date.now() + (command === undefined ? AFTERWARDS : AFTER_COMMAND_MS);
       while (!watch.gone && Date.now() < deadline) {
         if ((await isBack?.()) === true) return;
         await sleep(WATCH_POLL, undefined, { signal: run.signal });
@@ -86,8 +94,18 @@ export async function restartByHand(
     run.people.say(`  ${peer.name} was not seen to go away: it was not restarted.`);
   }
   throw new QuorateError('not-ready', `${peer.name} was not restarted`, {
-    hint: 'Restart it when the ceremony asks for it: resume it.',
+    hint:
+      command === undefined
+        ? 'Restart it when the ceremony asks for it: resume it.'
+        : 'Check quorate status: the command may have restarted another server. It must restart $QUORATE_PEER and wait for it.',
   });
+}
+
+async function runCommand(run: Run, { name, address }: Peer, say: string, line: string): Promise<void> {
+  await note(run, `running the restart command for ${name}`);
+  const host = URL.parse(address)?.hostname.replace(/^\[|\]$/g, '') ?? '';
+  const command = { line, host, folder: run.scriptFolder };
+  await run.people.act({ say, fields: [], task: { action: 'restart', peer: name, command } });
 }
 
 /** Looks at a peer again and again, while people are at it. */

@@ -11,6 +11,7 @@ import type { RecordEvent, RecordLine } from './record/events.ts';
 import type { CommonScript } from './script.ts';
 import type { ScriptKeys } from './keys.ts';
 import type { Roster } from './roster/schema.ts';
+import type { TemporaryServers } from './snapshot/temporary-server.ts';
 import type { Finding } from './findings.ts';
 
 export interface Cluster {
@@ -66,12 +67,14 @@ export interface Run {
   enter?(namespace: string): Promise<Pick<Run, 'cluster' | 'login' | 'roster' | 'otherRosters'>>;
   /** This machine as a node of a wallet, logged in as that node. It is opened once, and closed when the command ends. */
   readonly walletNode?: (choice: WalletNodeChoice) => Promise<WalletNode>;
+  /** Starts servers on this machine, to open snapshots in. */
+  readonly temporaryServers?: TemporaryServers;
 }
 
 /** What a preflight looks with. */
 export type PreflightRun = Pick<
   Run,
-  'cluster' | 'policy' | 'tools' | 'signal' | 'login' | 'roster' | 'enter' | 'remote' | 'scriptFolder' | 'walletNode'
+  'cluster' | 'policy' | 'tools' | 'signal' | 'login' | 'roster' | 'enter' | 'remote' | 'scriptFolder' | 'walletNode' | 'temporaryServers'
 >;
 
 /** A numbered step of the printed script. `check` prints the list, `run` executes it, `resume` asks `done`. */

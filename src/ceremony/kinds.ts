@@ -32,6 +32,10 @@ const KINDS = {
     summary: 'seal every peer, once an unseal quorum is seen to be at hand',
     load: async () => (await import('./kinds/seal.ts')).seal,
   },
+  'restart': {
+    summary: 'restart or upgrade the peers one at a time, with the shares entered once',
+    load: async () => (await import('./kinds/restart.ts')).restart,
+  },
   'rotate-root-key': {
     summary: 'new unseal shares: n, threshold and custodians may change',
     load: async () => (await import('./kinds/rotate-root-key.ts')).rotateRootKey,
@@ -43,6 +47,14 @@ const KINDS = {
   'migrate-seal': {
     summary: 'migrate to another seal without downtime: shares, an HSM or a key service',
     load: async () => (await import('./kinds/migrate-seal.ts')).migrateSeal,
+  },
+  'verify-snapshot': {
+    summary: 'prove on a temporary server that a snapshot opens and its data decrypts',
+    load: async () => (await import('./kinds/verify-snapshot.ts')).verifySnapshot,
+  },
+  'restore-snapshot': {
+    summary: 'restore a snapshot onto empty servers, or in place',
+    load: async () => (await import('./kinds/restore-snapshot.ts')).restoreSnapshot,
   },
   'recover': {
     summary: 'restore a sealed cluster from a snapshot after a failed rotation',

@@ -47,9 +47,20 @@ export interface IssuedShare {
   readonly taken: ReadonlyMap<string, string>;
 }
 
+/** A script's command that restarts a peer in place of an operator. A rehearsal never runs it. */
+export interface RestartCommand {
+  /** For `sh`. */
+  readonly line: string;
+  /** The host of the peer's address. */
+  readonly host: string;
+  /** The working directory. */
+  readonly folder: string;
+}
+
 /** An instruction to an operator, for a program that carries it out on a temporary cluster. */
 export type ServerTask =
-  | { readonly action: 'restart' | 'stop' | 'start-empty'; readonly peer: string }
+  | { readonly action: 'restart'; readonly peer: string; readonly command?: RestartCommand }
+  | { readonly action: 'stop' | 'start-empty'; readonly peer: string }
   /** A restart with the new seal's stanza, and with `both` the old seal's too. */
   | { readonly action: 'change-seal'; readonly peer: string; readonly seals: 'both' | 'new' }
   | { readonly action: 'set-data-aside' };

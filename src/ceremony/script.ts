@@ -34,6 +34,11 @@ export const namespace = v.pipe(
   ),
 );
 
+export const peerName = v.pipe(v.string(), v.minLength(1), v.maxLength(253), oneLine);
+
+/** A line for `sh` that restarts one peer. The record quotes it. */
+export const restartCommand = v.pipe(v.string(), v.trim(), v.minLength(1), v.maxLength(340), oneLine, recorded);
+
 export const pgpKey = v.strictObject({
   file: filePath,
   /** All of it: the script's hash then binds the key. Blanks are for the eye. */

@@ -44,6 +44,29 @@ export const COMMANDS: Readonly<Record<string, Entry>> = {
     summary: 'Seal every peer, once an unseal quorum is at hand',
     load: () => import('../ceremony/commands/seal.ts'),
   },
+  'restart': {
+    group: 'A running cluster',
+    summary: 'Restart or upgrade the peers one at a time',
+    load: () => import('../ceremony/commands/restart.ts'),
+  },
+  'snapshot': {
+    group: 'A running cluster',
+    summary: 'Save, verify and restore Raft snapshots',
+    commands: {
+      save: {
+        summary: 'Save a checked snapshot with a manifest, and delete old ones',
+        load: () => import('../ceremony/commands/snapshot/save.ts'),
+      },
+      verify: {
+        summary: 'Check a snapshot, and prove that its shares open it',
+        load: () => import('../ceremony/commands/snapshot/verify.ts'),
+      },
+      restore: {
+        summary: 'Restore a snapshot onto empty servers, or in place',
+        load: () => import('../ceremony/commands/snapshot/restore.ts'),
+      },
+    },
+  },
   'drill': {
     group: 'A running cluster',
     summary: 'Prove that custodians can unseal; changes nothing',

@@ -109,6 +109,7 @@ export const ERROR_CODES = {
   'share-undecryptable': EXIT.unverified,
   'shares-wrong': EXIT.unverified,
   'roster-invalid': EXIT.unverified,
+  'snapshot-invalid': EXIT.unverified,
   'record-invalid': EXIT.unverified,
   'signature-invalid': EXIT.unverified,
   'cluster-mismatch': EXIT.unverified,

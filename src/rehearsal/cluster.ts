@@ -15,7 +15,7 @@ import {
   PEER_FILES,
   type PeerPlace,
 } from './layout.ts';
-import { ServerProcess } from './server-process.ts';
+import { type Launch, ServerProcess } from './server-process.ts';
 import { Watchdog } from './watchdog.ts';
 
 const PORT_TRIES = 3;
@@ -165,9 +165,9 @@ export class ThrowawayCluster {
   }
 
   /** Starts a peer that is not running, and waits until it listens. @throws QuorateError `program-failed`, `cancelled`. */
-  async start(index: number): Promise<void> {
+  async start(index: number, launch?: Launch): Promise<void> {
     const process = this.#process(index);
-    await this.#spawn(process);
+    await this.#spawn(process, launch);
     await process.listening(this.#signal);
   }
 
@@ -238,10 +238,10 @@ export class ThrowawayCluster {
     );
   }
 
-  async #spawn(process: ServerProcess): Promise<void> {
+  async #spawn(process: ServerProcess, launch?: Launch): Promise<void> {
     this.#watchdog ??= Watchdog.start();
     this.#watchdogPid = (await this.#watchdog).pid;
-    await process.spawn(() => this.#guard());
+    await process.spawn(() => this.#guard(), launch);
   }
 
   /** Lets the servers outlive this process. Call `writeKept` first, or nothing can stop them. */

@@ -4,6 +4,8 @@ import { type MigrateSealScript, SHAMIR } from '../ceremony/kinds/migrate-seal/s
 import { withActive } from '../ceremony/leadership.ts';
 import { waitUntilApplied } from '../ceremony/rotation/applied.ts';
 import { votersHealthy } from '../ceremony/rotation/voters.ts';
+import { loadRoster } from '../ceremony/roster/roster.ts';
+import { saveSnapshot } from '../ceremony/snapshot/save.ts';
 import type { CommonScript } from '../ceremony/script.ts';
 import { isQuorateError, QuorateError } from '../core/errors.ts';
 import type { Peer } from '../vault/peer.ts';
@@ -11,7 +13,7 @@ import type { ThrowawayCluster } from './cluster.ts';
 import type { MadeUpCustodian } from './custodians.ts';
 import type { KeyService } from './key-service.ts';
 import type { MigrationStanzas } from './operator.ts';
-import { addedScriptText, ceremonyScriptText, REHEARSAL_CLUSTER } from './script.ts';
+import { addedScriptText, ceremonyScriptText, REHEARSAL_CLUSTER, restoresInPlace } from './script.ts';
 import { restartAll } from './seal.ts';
 import type { Stage } from './stage.ts';
 
@@ -46,6 +48,7 @@ export async function rehearseCeremony(script: CommonScript, initialised: Initia
     say('Restarting every peer, which seals it');
     await restartAll(cluster);
   }
+  const savedSnapshot = script.ceremony.endsWith('-snapshot') ? await saveStandIn(script, initialised) : undefined;
   let stanzas: MigrationStanzas | undefined;
   if (script.ceremony === 'migrate-seal' && keyService !== undefined) {
     say('A transit seal stands in for each seal of the script that is not shamir: your stanzas are not tried');
@@ -54,9 +57,21 @@ export async function rehearseCeremony(script: CommonScript, initialised: Initia
   const [first] = stage.holders;
   if (first !== undefined) say(`The encrypted shares of the made-up custodians are in ${dirname(first.shareFile)}`);
   say(`Your script (${script.ceremony}): ${script.title}`);
-  return stage.perform(ceremonyScriptText(script, everybody, { failedRotation, trial: keyService?.trial }), {
+  return stage.perform(ceremonyScriptText(script, everybody, { failedRotation, savedSnapshot, trial: keyService?.trial }), {
     stanzas,
   });
+}
+
+/** Saves a snapshot in place of the script's. A restore into an empty peer then finds all servers stopped. */
+async function saveStandIn(script: CommonScript, { stage, cluster, peers, say, signal }: Initialised): Promise<string> {
+  say('A snapshot of the temporary cluster stands in for the file of the script');
+  const source = { cluster: { name: REHEARSAL_CLUSTER, peers }, signal, login: (peer: Peer) => stage.login(peer) };
+  const { path } = await saveSnapshot({ ...source, roster: await loadRoster(stage.roster) }, cluster.folder);
+  if (script.ceremony === 'restore-snapshot' && !restoresInPlace(script)) {
+    say('Stopping every peer');
+    await cluster.stop('SIGTERM');
+  }
+  return path;
 }
 
 function migrationStanzas({ from, to }: MigrateSealScript, keyService: KeyService): MigrationStanzas {

@@ -1,6 +1,7 @@
 import type { Write } from '../ceremony/first-writes.ts';
 import type { InitScript } from '../ceremony/kinds/init/script.ts';
 import { type MigrateSealScript, SHAMIR } from '../ceremony/kinds/migrate-seal/script.ts';
+import type { RestartScript } from '../ceremony/kinds/restart/script.ts';
 import { custodiansOf } from '../ceremony/load.ts';
 import type { Plan } from '../ceremony/plan/schema.ts';
 import type { CommonScript } from '../ceremony/script.ts';
@@ -63,6 +64,16 @@ const EARLY_VOTERS: Write = {
   data: { server_stabilization_time: '1s' },
 };
 
+export const restoresInPlace = (script: CommonScript | undefined): boolean =>
+  (script as { 'in-place'?: boolean } | undefined)?.['in-place'] === true;
+
+/** The ceremony policy of a real cluster allows no restore, until a quorum adds this rule. */
+function withRestoreRule(write: Write): Write {
+  if (write.path !== 'sys/policies/acl/ceremony') return write;
+  const rule = 'path "sys/storage/raft/snapshot" { capabilities = ["update"] }';
+  return { ...write, data: { policy: `${String(write.data['policy'])}\n${rule}` } };
+}
+
 export function initScriptText(
   { init, isOwnInit, ceremony }: Agenda,
   people: readonly MadeUpCustodian[],
@@ -72,7 +83,7 @@ export function initScriptText(
   const writes = [
     ...(flavour === 'vault' && !isOwnInit ? [AUDIT_DEVICE] : []),
     ...(ceremony === undefined ? [] : [EARLY_VOTERS]),
-    ...init['first-writes'],
+    ...init['first-writes'].map((one) => (restoresInPlace(ceremony) ? withRestoreRule(one) : one)),
   ];
   return standIn(init, people, {
     'first-writes': withLocalAudit(writes, PEER_FILES.audit),
@@ -85,6 +96,8 @@ export function initScriptText(
 interface StandIns {
   /** The record that a recovery starts from. */
   readonly failedRotation?: string | undefined;
+  /** A snapshot of the temporary cluster. */
+  readonly savedSnapshot?: string | undefined;
   /** The fields by which a migration tries the rehearsal's new seal. */
   readonly trial?: Fields | undefined;
 }
@@ -93,12 +106,23 @@ interface StandIns {
 export function ceremonyScriptText(
   script: CommonScript,
   people: readonly MadeUpCustodian[],
-  { failedRotation, trial }: StandIns = {},
+  { failedRotation, savedSnapshot, trial }: StandIns = {},
 ): string {
   const { snapshot, plan } = script as { readonly snapshot?: Fields; readonly plan?: Plan };
   const common = { cold: undefined, snapshot: snapshot && { ...snapshot, folder: undefined } };
   if (script.ceremony === 'recover') {
     return standIn(script, people, { record: failedRotation, snapshot: undefined, roster: undefined, peer: undefined });
+  }
+  if (script.ceremony === 'restart') {
+    const real = { 'restart-command': undefined, 'to-version': undefined, 'peers': undefined };
+    // The snapshot step of an upgrade stays, because the script's people may act before it.
+    const kept = { kept: 'with the rehearsal', destroyed: 'with the rehearsal' };
+    const isUpgrade = (script as RestartScript)['to-version'] !== undefined;
+    return standIn(script, people, { ...real, snapshot: common.snapshot ?? (isUpgrade ? kept : undefined) });
+  }
+  if (script.ceremony === 'verify-snapshot' || script.ceremony === 'restore-snapshot') {
+    const real = ['generation', 'roster', 'server', 'seal-config', 'seal-env', 'peer', 'restart-command'];
+    return standIn(script, people, { ...Object.fromEntries(real.map((key) => [key, undefined])), file: savedSnapshot });
   }
   if (script.ceremony === 'migrate-seal') {
     const { from, to, 'try-seal': ownTrial } = script as MigrateSealScript;

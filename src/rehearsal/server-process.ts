@@ -26,6 +26,12 @@ interface ServerPlace {
   readonly environment: Readonly<Record<string, string>>;
 }
 
+/** Additions to one start of a server. */
+export interface Launch {
+  readonly args?: readonly string[];
+  readonly environment?: Readonly<Record<string, string>>;
+}
+
 export class ServerProcess {
   readonly place: ServerPlace;
   #child: ChildProcess | undefined;
@@ -46,18 +52,18 @@ export class ServerProcess {
    * Starts the server; `guarded` is awaited with its process id known and before its program runs.
    * @throws QuorateError `program-failed` when no process can be made.
    */
-  async spawn(guarded: () => Promise<void>): Promise<void> {
+  async spawn(guarded: () => Promise<void>, launch: Launch = {}): Promise<void> {
     if (this.running) throw new QuorateError('bug', `${this.place.name} is running already`);
     const { folder, binary, environment } = this.place;
     const log = await open(join(folder, PEER_FILES.log), 'a', 0o600);
     try {
       const child = spawn(
         '/bin/sh',
-        ['-c', START_GATE, 'quorate-server', binary, 'server', `-config=${join(folder, PEER_FILES.config)}`],
+        ['-c', START_GATE, 'quorate-server', binary, 'server', `-config=${join(folder, PEER_FILES.config)}`, ...(launch.args ?? [])],
         {
           cwd: folder,
           // Nothing of ours is passed on: BAO_* and VAULT_* variables change what a server does.
-          env: { PATH: process.env['PATH'] ?? '/usr/bin:/bin', HOME: folder, ...environment },
+          env: { PATH: process.env['PATH'] ?? '/usr/bin:/bin', HOME: folder, ...environment, ...launch.environment },
           detached: true,
           stdio: ['pipe', log.fd, log.fd],
         },

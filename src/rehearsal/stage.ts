@@ -16,6 +16,7 @@ import type { MadeUpCustodian } from './custodians.ts';
 import { type MigrationStanzas, withOperator } from './operator.ts';
 import { type Holder, madeUpPeople } from './people.ts';
 import { REHEARSAL_CLUSTER } from './script.ts';
+import { createTemporaryServers } from './temporary-server.ts';
 
 export const SECRET_ID_FILE = 'ceremony-login.secret-id';
 
@@ -99,6 +100,7 @@ export class Stage {
       people: withOperator({ ...people, prove }, this.#cluster, stanzas),
       scriptFolder: directory,
       login: (peer) => this.login(peer),
+      temporaryServers: createTemporaryServers({ ...programs, env: { TMPDIR: directory }, signal: this.#options.signal }),
       accepted: new Map(),
       ...defined({ roster: this.roster === '' ? undefined : await loadRoster(this.roster) }),
       onStep: (number, step, steps) => {

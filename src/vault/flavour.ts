@@ -58,6 +58,12 @@ export function isOlderThan(version: string, release: string): boolean {
   return major < releaseMajor || (major === releaseMajor && minor < releaseMinor);
 }
 
+/** Orders two versions by their numbers, as `localeCompare` orders texts. A suffix such as `+ent` does not count. */
+export function compareVersions(one: string, other: string): number {
+  const numbers = (version: string): string => /^[\d.]*/.exec(version)?.[0] ?? '';
+  return numbers(one).localeCompare(numbers(other), 'en', { numeric: true });
+}
+
 type Answer = Readonly<Record<string, unknown>>;
 
 /**

@@ -7,6 +7,8 @@ export interface SnapshotPiece {
   /** `state.bin` is the storage; `meta.json` comes before it, and two files with checksums after it. */
   readonly file: string;
   readonly bytes: Uint8Array;
+  /** When the server wrote the file, in milliseconds since 1970. */
+  readonly modified: number;
 }
 
 /** The checksums as the server's seal has encrypted them, whichever seal that is. */
@@ -21,7 +23,7 @@ const BLOCK = 512;
 export async function* readSnapshot(compressed: AsyncIterable<Uint8Array>): AsyncGenerator<SnapshotPiece> {
   const archive = pipeline(compressed, createGunzip(), () => undefined) as AsyncIterable<Buffer>;
   let header = Buffer.alloc(0);
-  let [file, left, padding] = ['', 0, 0];
+  let [file, left, padding, modified] = ['', 0, 0, 0];
   /** What stands before the header of a file whose size has no room in that: 8 GiB and more. */
   let extension = '';
   try {
@@ -30,7 +32,7 @@ export async function* readSnapshot(compressed: AsyncIterable<Uint8Array>): Asyn
         if (left > 0) {
           const bytes = chunk.subarray(0, left);
           if (isExtension(header)) extension += bytes.toString('latin1');
-          else yield { file, bytes };
+          else yield { file, bytes, modified };
           left -= bytes.length;
           chunk = chunk.subarray(bytes.length);
         } else if (padding > 0) {
@@ -47,6 +49,8 @@ export async function* readSnapshot(compressed: AsyncIterable<Uint8Array>): Asyn
           if (header.toString('latin1', 257, 262) !== 'ustar') throw notWhole();
           file = textAt(header, 0, 100);
           left = Number(/ size=(\d+)\n/.exec(extension)?.[1] ?? parseInt(textAt(header, 124, 12), 8));
+          if (Number.isNaN(left) || left < 0) throw notWhole();
+          modified = (parseInt(textAt(header, 136, 12), 8) || 0) * 1000;
           padding = (BLOCK - (left % BLOCK)) % BLOCK;
           extension = '';
         }

@@ -2,10 +2,7 @@ import { resolve } from 'node:path';
 import { defined } from '../../core/defined.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { defineCommand } from '../../cli/command.ts';
-import { conductShort, quorumOptions } from './short-ceremony.ts';
-
-// A snapshot is of the cluster with all of its namespaces.
-const { namespace: _, ...options } = quorumOptions;
+import { conductShort, wholeClusterOptions } from './short-ceremony.ts';
 
 /** `quorate recover`: restores a sealed cluster from a snapshot after a failed rotation. */
 export const command = defineCommand({
@@ -15,7 +12,7 @@ export const command = defineCommand({
     snapshot: { value: 'FILE', description: 'where its snapshot is now, when it was moved' },
     roster: { value: 'FILE', description: 'the roster of the old shares (default: as quorate.yaml says)' },
     on: { value: 'PEER', description: 'the peer that starts with an empty data folder (default: the first)' },
-    ...options,
+    ...wholeClusterOptions,
   },
   examples: [
     {

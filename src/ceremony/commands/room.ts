@@ -178,7 +178,12 @@ export function createRoom(context: Context, programs: Programs, options: RoomOp
     },
     password: (question): Promise<Secret> => prompts.secret(question),
 
-    async act({ say, fields }) {
+    async act({ say, fields, task }) {
+      if (task?.action === 'restart' && task.command !== undefined) {
+        const { runRestartCommand } = await import('./restart-command.ts');
+        await runRestartCommand(context, task.peer, task.command);
+        return {};
+      }
       output.say();
       for (const line of wrapLines(say)) output.say(output.paint.strong(line));
       const answers: Record<string, string> = {};

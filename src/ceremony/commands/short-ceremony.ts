@@ -22,6 +22,10 @@ export const ceremonyOptions = {
 
 export const quorumOptions = { ...ceremonyOptions, ...shareOptions, ...remoteOption } as const;
 
+const { namespace: _, ...withoutNamespace } = quorumOptions;
+/** For ceremonies that concern the servers, and so all namespaces. */
+export const wholeClusterOptions = withoutNamespace;
+
 type Values = OptionValues<typeof quorumOptions>;
 
 /**

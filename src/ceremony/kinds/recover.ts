@@ -2,12 +2,10 @@ import type { Kind, Step } from '../kind.ts';
 import { participantFaults } from '../script.ts';
 import { describeState, isOpen, surveyPeers } from '../survey.ts';
 import { named } from '../unseal/target.ts';
-import { emptyStep, initialiseStep, restoreStep } from './recover/fresh.ts';
-import { identityStep, restartStep, unsealStep } from './recover/old-shares.ts';
-import { remainsStep } from './recover/remains.ts';
+import { rotationRemainsStep } from './recover/remains.ts';
 import { type RecoverScript, recoverScript } from './recover/script.ts';
-import { checkStep, failedRotation } from './recover/source.ts';
-import { Throwaway } from './recover/throwaway.ts';
+import { checkStep, failedRotation, recoveryPlan } from './recover/source.ts';
+import { emptyPeerSteps } from './restore/steps.ts';
 import { failed, type Finding, passed } from '../findings.ts';
 
 /**
@@ -47,15 +45,7 @@ export const recover: Kind<RecoverScript> = {
   },
 
   steps(script): readonly Step[] {
-    const throwaway = new Throwaway();
-    const bringBack = [emptyStep(script), initialiseStep(script, throwaway), restoreStep(script, throwaway)];
-    return [
-      checkStep(script),
-      ...bringBack,
-      restartStep(script, bringBack),
-      unsealStep(script),
-      identityStep(script),
-      remainsStep(script),
-    ];
+    const plan = recoveryPlan(script);
+    return [checkStep(script), ...emptyPeerSteps(plan), rotationRemainsStep(script, plan)];
   },
 };

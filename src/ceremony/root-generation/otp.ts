@@ -9,7 +9,9 @@ const LETTERS = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789'
  * How root tokens look: 26 characters on OpenBao 2.7.2, with `.` and the namespace's id behind in a namespace, and 28 on
  * Vault 1.14.0. The OTP is as long.
  */
-const SHAPES: Readonly<Record<Flavour, RegExp>> = {
+const SHAPES: Readonly<Record<Flavour | 'recovery', RegExp>> = {
+  /** The token of a server in recovery mode. */
+  recovery: /^(?:hv)?r\.[A-Za-z0-9]{24}$/,
   openbao: /^s\.[A-Za-z0-9]{24}(\.[A-Za-z0-9]{1,16})?$/,
   vault: /^hvs\.[A-Za-z0-9]{24}$/,
 };
@@ -36,7 +38,7 @@ export function makeOtp(length: number): Secret {
  * `sys/decode-token`, which answers garbage for a wrong pad (OpenBao 2.7.2). The caller wipes it.
  * @throws QuorateError `server-response` when it is not of the shape that this flavour's root tokens have.
  */
-export function decodeToken(encoded: string, otp: Secret, flavour: Flavour): Secret {
+export function decodeToken(encoded: string, otp: Secret, flavour: keyof typeof SHAPES): Secret {
   const bytes = new Uint8Array(Buffer.from(encoded, 'base64'));
   try {
     otp.expose((pad) => {

@@ -111,7 +111,7 @@ export function follows(next: Roster, there: Roster): boolean {
   return lastProved(next) >= lastProved(there);
 }
 
-/** Milliseconds. */
-function lastProved({ shares }: Roster): number {
+/** Returns when a share was last proved, in milliseconds since 1970. */
+export function lastProved({ shares }: Roster): number {
   return Math.max(0, ...shares.map((one) => Date.parse(one['proved-at'] ?? '') || 0));
 }

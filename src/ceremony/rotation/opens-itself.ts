@@ -16,8 +16,8 @@ const POLL = 1000;
  * Has people restart a peer whose seal opens it, and waits until it has.
  * @throws QuorateError `not-ready` when it was not restarted, or stays sealed.
  */
-export async function restartToOpen(run: Run, peer: Peer): Promise<void> {
-  await restartByHand(run, peer, `Restart the server of ${peer.name}, and no other.`);
+export async function restartToOpen(run: Run, peer: Peer, command?: string): Promise<void> {
+  await restartByHand(run, peer, `Restart the server of ${peer.name}, and no other.`, { command });
   const { signal } = run;
   const look = (): Promise<PeerSurvey> => surveyPeer(peer, { signal, timeout: 5000 });
   const survey = await lookUntil(look, isOpen, { within: OPENS_WITHIN, every: POLL, signal });

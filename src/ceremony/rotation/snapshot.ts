@@ -1,8 +1,5 @@
-import { createReadStream } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
-import { isQuorateError, QuorateError } from '../../core/errors.ts';
-import { fileError } from '../../core/files/file-faults.ts';
-import { fillExclusive } from '../../core/files/files.ts';
+import { isQuorateError } from '../../core/errors.ts';
 import type { Run, Step } from '../kind.ts';
 import { onLeader } from '../leadership.ts';
 import type { RecordLine } from '../record/events.ts';
@@ -11,7 +8,7 @@ import { currentAttempt } from './attempt.ts';
 import { mustBeUnderWay, type Plan } from './plan.ts';
 import { haveDone, note } from '../acts.ts';
 import { readSnapshot } from '../../vault/raft-snapshot.ts';
-import { MEND_SEAL, trySealEncryption } from './seal-encrypts.ts';
+import { downloadSnapshot } from '../snapshot/download.ts';
 
 const NAMES = 1000;
 
@@ -64,7 +61,7 @@ function isSnapshot(event: RecordLine): boolean {
 }
 
 /**
- * @throws QuorateError `file-invalid` (a disk that is full too), `file-missing`, `denied`, what `assertWhole` throws, and
+ * @throws QuorateError `file-invalid` (a disk that is full too), `file-missing`, `denied`, what `downloadSnapshot` throws, and
  *   what a lost server does.
  */
 export async function takeSnapshot(run: Run, plan: SnapshotPlan): Promise<void> {
@@ -99,16 +96,7 @@ async function download(run: Run, plan: SnapshotPlan, session: Session): Promise
   for (let number = 1; ; number += 1) {
     const path = join(place, `${basename(run.folder)}.snapshot-${number}`);
     try {
-      return await fillExclusive(path, async (handle) => {
-        const sink = async (chunk: Uint8Array): Promise<void> => {
-          await handle.writeFile(chunk).catch((error: unknown) => {
-            throw fileError(path, error);
-          });
-        };
-        const got = await session.inNamespace('').download('sys/storage/raft/snapshot', sink);
-        await assertWhole(path, session);
-        return { ...got, path };
-      });
+      return { ...(await downloadSnapshot(session, path, readToEnd)), path };
     } catch (error) {
       // One of an earlier session, perhaps cut short by a kill: it stays what it is.
       if (!isQuorateError(error, 'file-exists') || number > NAMES) throw error;
@@ -116,27 +104,6 @@ async function download(run: Run, plan: SnapshotPlan, session: Session): Promise
   }
 }
 
-/**
- * Reads a snapshot that a server has just sent, to its end. A server whose seal does not encrypt its checksums cuts it off,
- * with status 200 (OpenBao 2.7.2).
- * @throws QuorateError `preflight-failed` when that is why it is not whole, `server-response` when it is for another reason.
- */
-async function assertWhole(path: string, session: Session): Promise<void> {
-  try {
-    for await (const _piece of readSnapshot(createReadStream(path)));
-  } catch (error) {
-    if (!isQuorateError(error, 'file-invalid')) throw error;
-    const { name } = session.peer;
-    const trial = await trySealEncryption(session);
-    if (trial.result !== 'fails') {
-      throw new QuorateError('server-response', `${name} sent a snapshot that is not whole`, {
-        hint: `The log of ${name} may say why. Then try again.`,
-      });
-    }
-    throw new QuorateError(
-      'preflight-failed',
-      `${name} sends no whole snapshot, as its seal does not encrypt: ${trial.why}`,
-      { hint: MEND_SEAL },
-    );
-  }
+async function readToEnd(chunks: AsyncIterable<Uint8Array>): Promise<void> {
+  for await (const _piece of readSnapshot(chunks));
 }

@@ -31,7 +31,7 @@ const autopilot = v.object({
 
 export type Autopilot = v.InferOutput<typeof autopilot>;
 
-const FIX_LAG = 'Wait until it has caught up: a rotation with a lagging peer can leave it on the old shares.';
+const FIX_LAG = 'Wait until it has caught up: a lagging peer can miss a rotation, and cannot stand in for another.';
 const FIX_MEMBERS =
   'Compare quorate.yaml with `operator raft list-peers`: add the missing peers, and delete those that were removed.';
 
@@ -40,11 +40,13 @@ const FIX_MEMBERS =
  * index that the leader has now within 10 s (healthy followers were seen to lag 2.5 to 5 s), and with three or more a
  * failure tolerance of at least one.
  * @param patience ms until what is not so yet is a finding; more where peers have just been restarted.
+ * @param index a Raft index that autopilot must show for every peer. Its own numbers are seconds old.
  */
 export async function votersHealthy(
   run: Pick<Run, 'cluster' | 'signal'>,
   session: Session,
   patience = CATCH_UP,
+  index = 0,
 ): Promise<readonly Finding[]> {
   const { storageType } = await session.peer.sealStatus({ signal: run.signal });
   if (storageType !== '' && storageType !== 'raft') {
@@ -52,7 +54,7 @@ export async function votersHealthy(
   }
   const first = await readState(run, session);
   if (!('servers' in first)) return [first];
-  const start = Math.max(...Object.values(first.servers).map((one) => one.last_index));
+  const start = Math.max(index, ...Object.values(first.servers).map((one) => one.last_index));
   const deadline = Date.now() + patience;
   let state = first;
   let faults = voterFaults(state, start, run.cluster.peers.length);

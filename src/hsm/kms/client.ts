@@ -11,7 +11,7 @@ import type { ProcessUser } from '../pkcs11/wire.ts';
 import { COOKIE, type Handshake, makeCertificate, pem, readHandshake } from './handshake.ts';
 import { CONTENT_TYPE, failureIn, framed, type GrpcError, unframed } from './grpc.ts';
 import { type BlobInfo, readBlob, writeBlob, writeConfiguration } from './messages.ts';
-import { bytesOf, fieldsOf, message, textOf } from './protobuf.ts';
+import { bytesOf, fieldsOf, message, textOf } from '../../core/protobuf.ts';
 
 interface LogEntry {
   readonly level: string;

@@ -1,4 +1,4 @@
-import { bytesOf, fieldsOf, mapFields, mapOf, message, numberOf, textOf } from './protobuf.ts';
+import { bytesOf, fieldsOf, mapFields, mapOf, message, numberOf, textOf } from '../../core/protobuf.ts';
 
 /*
  * The messages between OpenBao and a KMS plugin (2.7.2). Unknown fields are ignored and empty ones left out. OpenBao

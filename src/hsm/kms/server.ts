@@ -22,7 +22,7 @@ import {
   UNIMPLEMENTED,
   UNKNOWN,
 } from './grpc.ts';
-import { MalformedMessage } from './protobuf.ts';
+import { MalformedMessage } from '../../core/protobuf.ts';
 
 /** Answers one call: message in, message out. The request is wiped when this settles, the answer once it is sent. */
 export type Unary = (request: Uint8Array) => Promise<Uint8Array>;

@@ -4,7 +4,7 @@ import { SEAL_TYPE } from './envelope.ts';
 import { GrpcError, NOT_FOUND } from './grpc.ts';
 import type { Log } from './log.ts';
 import { readWrapperRequest, writeBlob, writeConfigured, writeSensitive } from './messages.ts';
-import { message } from './protobuf.ts';
+import { message } from '../../core/protobuf.ts';
 import { Seal } from './seal.ts';
 import type { Methods, Unary } from './server.ts';
 import { type SealState, SealStates } from './title.ts';

@@ -3,7 +3,7 @@ import { readdir, readFile } from 'node:fs/promises';
 import { afterEach, beforeAll, describe, expect, it } from 'vitest';
 import type { KmsPlugin } from '../../../src/hsm/kms/client.ts';
 import type { Installed } from '../../../src/hsm/kms/install.ts';
-import { message } from '../../../src/hsm/kms/protobuf.ts';
+import { message } from '../../../src/core/protobuf.ts';
 import { temporaryFolder } from '../../support/cluster.ts';
 import {
   endPlugins,

@@ -17,7 +17,7 @@ import {
   UNIMPLEMENTED,
   UNKNOWN,
 } from '../../../src/hsm/kms/grpc.ts';
-import { MalformedMessage } from '../../../src/hsm/kms/protobuf.ts';
+import { MalformedMessage } from '../../../src/core/protobuf.ts';
 import { createServer } from '../../../src/hsm/kms/server.ts';
 
 const ends: (() => void)[] = [];

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { failureIn, framed, trailersOf, unframed } from '../../../src/hsm/kms/grpc.ts';
 import { logLine } from '../../../src/hsm/kms/log.ts';
 import { readWrapperRequest, writeConfiguration } from '../../../src/hsm/kms/messages.ts';
-import { bytesOf, fieldsOf, MalformedMessage, message, numberOf, textOf } from '../../../src/hsm/kms/protobuf.ts';
+import { bytesOf, fieldsOf, MalformedMessage, message, numberOf, textOf } from '../../../src/core/protobuf.ts';
 
 describe('protobuf messages', () => {
   it('are read as they were written', () => {

@@ -11,6 +11,7 @@ import { createRoom } from '../room.ts';
 import { ceremonyPlace, refuseOtherNamespace, refuseWithoutSeal } from './place.ts';
 import { placeRoster } from './place-roster.ts';
 import { type ShareSource, shareSources } from '../share-sources.ts';
+import { temporaryServersOf } from './temporary-servers.ts';
 import { walletNodeOpener } from './wallet-node.ts';
 import type { OptionValues } from '../../../cli/command.ts';
 import type { pinOptions } from '../../../hsm/commands/pin-options.ts';
@@ -176,6 +177,7 @@ async function ceremonySetting(
     signal: context.signal,
     scriptFolder: options.scriptFolder,
     walletNode: walletNodeOpener(context, values),
+    temporaryServers: temporaryServersOf(context),
     quorate: await quorateBuild(),
     accepted: acceptedFindings(values),
     people: createRoom(context, programs, { sources, ...defined({ roster: place.roster, reset: values.reset }) }),

@@ -11,7 +11,7 @@ import { rosterFile } from './place.ts';
 /** Kinds whose roster takes the place of the one that quorate.yaml names; that of an init is `afterInit`'s. */
 const ADVANCE = new Set(['drill', 'rotate-root-key', 'rotate-recovery-key', 'migrate-seal']);
 /** The older shares are live again: a newer roster would refuse them, and take the dead ones. */
-const BRINGS_BACK = 'recover';
+const BRINGS_BACK = new Set(['recover', 'restore-snapshot']);
 
 /**
  * Puts the roster that a ceremony has written where quorate.yaml looks for it, when it follows on what is there.
@@ -25,10 +25,10 @@ export async function placeRoster(
 ): Promise<void> {
   const place = rosterFile(cluster, script.namespace);
   const made = join(folder, ROSTER_FILE);
-  if (place === undefined || !(ADVANCE.has(kind) || kind === BRINGS_BACK) || !existsSync(made)) return;
+  if (place === undefined || !(ADVANCE.has(kind) || BRINGS_BACK.has(kind)) || !existsSync(made)) return;
   const { follows, loadRoster } = await import('../../roster/roster.ts');
   const [next, there] = [await loadRoster(made), existsSync(place) ? await loadRoster(place) : undefined];
-  const takesItsPlace = there === undefined || kind === BRINGS_BACK || follows(next, there);
+  const takesItsPlace = there === undefined || BRINGS_BACK.has(kind) || follows(next, there);
   if (takesItsPlace) await replaceFile(place, await readText(made));
   const what = `generation ${next.generation}: review it, sign it, commit it`;
   const [kept, fresh] = [shownPath(cwd, place), shownPath(cwd, made)];

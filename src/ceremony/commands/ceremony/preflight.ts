@@ -2,6 +2,7 @@ import type { ScriptKeys } from '../../keys.ts';
 import type { LoadedScript } from '../../load.ts';
 import type { Context } from '../../../cli/context.ts';
 import { ceremonyTools } from '../ceremony-setting.ts';
+import { temporaryServersOf } from './temporary-servers.ts';
 import { walletNodeOpener } from './wallet-node.ts';
 import type { Finding } from '../../findings.ts';
 
@@ -25,7 +26,7 @@ export async function livePreflight(
     const walletNode = walletNodeOpener(context, {});
     return await kind.preflight(
       script,
-      { ...place, policy, tools, scriptFolder, walletNode, signal: context.signal },
+      { ...place, policy, tools, scriptFolder, walletNode, temporaryServers: temporaryServersOf(context), signal: context.signal },
       keys,
     );
   } finally {

@@ -1,15 +1,14 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { defined } from '../../../core/defined.ts';
-import { QuorateError, rethrowBug } from '../../../core/errors.ts';
+import { QuorateError } from '../../../core/errors.ts';
 import type { Peer } from '../../../vault/peer.ts';
-import { serverCli } from '../../../vault/server-cli.ts';
 import type { Given } from '../../asking.ts';
-import { askUntil, restartByHand } from '../../by-hand.ts';
-import { faultsIn, isAccepted } from '../../findings.ts';
+import { restartByHand } from '../../by-hand.ts';
+import { assertSpare, STEP_DOWN_TIMEOUT_MS, stepDown } from '../../cluster/rolling.ts';
+import { isAccepted } from '../../findings.ts';
 import type { Run, Step } from '../../kind.ts';
-import { onLeader, withActive } from '../../leadership.ts';
+import { HeldShares } from '../../quorum/held-shares.ts';
 import { takeSnapshot } from '../../rotation/snapshot.ts';
-import { VOTERS, votersHealthy } from '../../rotation/voters.ts';
 import { named } from '../../unseal/target.ts';
 import { bringOver, instruction, recordStage, waitUntilOpen } from './bring-over.ts';
 import { describeLook, isMigrated, isOver, lookAt, lookAtAll, type Seals, STAGE } from './look.ts';
@@ -19,10 +18,6 @@ import { checksOf } from '../../record/events.ts';
 
 const FINAL = 'final';
 const ELECTION = 90_000;
-/** In which Raft hears of a peer again that was restarted, on a busy machine too. */
-const RESTARTED = 60_000;
-/** A server that was told to step down stays away from the lead for 10 s (OpenBao 2.7.2), and may be elected again then. */
-const STEP_DOWN_AGAIN = 25_000;
 /** For so long after a peer has failed another one may still put the keys under the new seal. */
 const OTHERS_TRY = 15_000;
 const POLL = 500;
@@ -45,11 +40,11 @@ export function snapshotStep(script: MigrateSealScript): Step {
 
 /** The shares that were given for one peer serve the next; they are wiped when the step ends. */
 async function keeping<T>(work: (kept: Given[]) => Promise<T>): Promise<T> {
-  const kept: Given[] = [];
+  const held = new HeldShares();
   try {
-    return await work(kept);
+    return await work(held.list);
   } finally {
-    for (const { share } of kept) share.bytes.wipe();
+    held.wipe();
   }
 }
 
@@ -88,22 +83,6 @@ async function nextStandby(run: Run, seals: Seals): Promise<Peer | undefined> {
   return (left.find(({ look }) => look.kind !== 'open') ?? left[0])?.peer;
 }
 
-/** The cluster must be able to do without that peer. @throws QuorateError `preflight-failed`. */
-async function assertSpare(run: Run, peer: Peer): Promise<void> {
-  // One that is away already costs nothing more.
-  if ((await lookAt(run, peer)).kind !== 'open') return;
-  if (isAccepted(run, VOTERS)) return;
-  const findings = await withActive(run, (session) => votersHealthy(run, session, RESTARTED));
-  const failed = findings.filter(({ ok }) => !ok);
-  if (failed.length === 0) return;
-  const [first] = failed;
-  const why = `the cluster cannot do without ${peer.name} now: ${first?.finding ?? ''}`.slice(0, 390);
-  throw new QuorateError('preflight-failed', why, {
-    faults: faultsIn(failed),
-    hint: 'Fix these and resume the ceremony.',
-  });
-}
-
 export function stepDownStep(script: MigrateSealScript): Step {
   const { to } = script;
   return {
@@ -117,10 +96,10 @@ export function stepDownStep(script: MigrateSealScript): Step {
       if (first !== undefined && others.length === 0) {
         await keeping((kept) => bringOver(run, first, { script, phase: 'before', kept }));
       } else if (!(await areMigrated(run, script))) {
-        await stepDown(run, script);
+        await stepDown(run, () => areMigrated(run, script));
       }
       const deadline = Date.now() + ELECTION;
-      let again = Date.now() + STEP_DOWN_AGAIN;
+      let again = Date.now() + STEP_DOWN_TIMEOUT_MS;
       let failedAt: number | undefined;
       for (;;) {
         const looks = await lookAtAll(run);
@@ -142,8 +121,8 @@ export function stepDownStep(script: MigrateSealScript): Step {
         }
         if (leader !== undefined && others.length > 0 && Date.now() > again) {
           run.people.say(`  ${leader.peer.name} leads again, with the old seal: it steps down once more`);
-          await stepDown(run, script);
-          again = Date.now() + STEP_DOWN_AGAIN;
+          await stepDown(run, () => areMigrated(run, script));
+          again = Date.now() + STEP_DOWN_TIMEOUT_MS;
         }
         await sleep(POLL, undefined, { signal: run.signal });
       }
@@ -164,30 +143,6 @@ function cannotEncrypt(failed: Awaited<ReturnType<typeof lookAtAll>>): QuorateEr
   const why = failed.map(({ peer, look }) => named(peer.name, describeLook(look))).join('; ');
   return new QuorateError('not-ready', why, {
     hint: 'Its log says why; for an HSM, so does quorate hsm doctor there. Often the key service is unreachable, or the server lacks a token, permissions or variables. Fix it on every peer, restart only this one, and resume the ceremony.',
-  });
-}
-
-async function stepDown(run: Run, seals: Seals): Promise<void> {
-  const refusing = await onLeader(run, async ({ peer, session }) => {
-    await assertSpare(run, peer);
-    const reply = await session.request('POST', 'sys/step-down', {}).catch((error: unknown) => {
-      // What came of it is seen below.
-      rethrowBug(error);
-      return undefined;
-    });
-    await run.record({
-      event: 'request',
-      peer: peer.name,
-      request: 'POST sys/step-down',
-      expected: { status: 204 },
-      actual: { status: reply?.status ?? 0 },
-    });
-    return reply?.status === 403 ? peer.name : undefined;
-  });
-  if (refusing === undefined) return;
-  await askUntil(run, {
-    say: `This login may not have ${refusing} step down. Do it there with one that may: ${serverCli()} operator step-down.`,
-    why: async () => ((await areMigrated(run, seals)) ? undefined : `${refusing} still leads`),
   });
 }
 

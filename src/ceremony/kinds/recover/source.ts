@@ -1,21 +1,18 @@
 import { createHash } from 'node:crypto';
-import { createReadStream } from 'node:fs';
-import { stat } from 'node:fs/promises';
 import { basename, resolve } from 'node:path';
 import { QuorateError } from '../../../core/errors.ts';
-import { fileError } from '../../../core/files/file-faults.ts';
-import type { Peer, UploadSource } from '../../../vault/peer.ts';
 import type { Run, Step } from '../../kind.ts';
-import { checksOf, linesOf } from '../../record/events.ts';
+import { linesOf } from '../../record/events.ts';
 import { locateRecord } from '../../record/folder.ts';
 import { readRecord, unsound } from '../../record/read.ts';
 import { foundNoLiveSet } from '../../rotation/attempt.ts';
 import type { RotationPurpose } from '../../rotation/operation.ts';
 import { loadRoster } from '../../roster/roster.ts';
 import { type Roster, shareCount } from '../../roster/schema.ts';
+import { readChunks } from '../../snapshot/inspect.ts';
+import { isRestored, type RestorePlan } from '../restore/plan.ts';
 import type { RecoverScript } from './script.ts';
 
-const RESTORED = 'restored';
 const PURPOSES: readonly RotationPurpose[] = ['rotate-root-key', 'rotate-recovery-key'];
 
 /** What the record of the failed rotation says. */
@@ -39,6 +36,20 @@ export interface FailedRotation {
   readonly hopeless: boolean;
 }
 
+/** A recovery is a restore into an empty peer, of the snapshot that the rotation's record names. */
+export function recoveryPlan(script: RecoverScript): RestorePlan {
+  return {
+    peer: script.peer,
+    allowsNewServers: false,
+    sharesName: 'the old shares',
+    async source(run) {
+      const rotation = await failedRotation(run, script);
+      const roster = rotation.opensItself ? undefined : await oldRoster(run, script, rotation);
+      return { ...rotation, roster, quorum: roster && { shares: shareCount(roster), threshold: roster.threshold } };
+    },
+  };
+}
+
 /** Before anybody stops a server: the snapshot is the one that the rotation recorded, and the roster is that of the shares it brings back. */
 export function checkStep(script: RecoverScript): Step {
   return {
@@ -46,7 +57,7 @@ export function checkStep(script: RecoverScript): Step {
     title:
       "the snapshot is that of the rotation's record, by its hash; the roster, if shares open peers, is the old one",
     who: 'administrator',
-    done: restored,
+    done: isRestored,
     async run(run) {
       const rotation = await failedRotation(run, script);
       // Before the file, which may be large.
@@ -117,7 +128,7 @@ export async function failedRotation(
 }
 
 /** The roster of the shares that the snapshot brings back. @throws QuorateError `roster-invalid`, and as `loadRoster`. */
-export async function oldRoster(
+async function oldRoster(
   run: Pick<Run, 'roster' | 'cluster' | 'scriptFolder'>,
   script: RecoverScript,
   rotation: Pick<FailedRotation, 'issued'>,
@@ -148,47 +159,14 @@ export async function oldRoster(
   return roster;
 }
 
-/** The peer that starts anew. @throws QuorateError `usage` when the cluster has no such peer. */
-export function chosenPeer(run: Pick<Run, 'cluster'>, script: RecoverScript): Peer {
-  const { peers, name } = run.cluster;
-  const peer = script.peer === undefined ? peers[0] : peers.find((one) => one.name === script.peer);
-  if (peer !== undefined) return peer;
-  throw new QuorateError('usage', `${name} has no peer of that name`, {
-    hint: `Peers: ${peers.map((one) => one.name).join(', ')}.`,
-  });
-}
-
-/** A file for an upload. @throws QuorateError `file-missing`, `file-invalid`. */
-export async function snapshotSource(path: string): Promise<UploadSource> {
-  const found = await stat(path).catch((error: unknown) => {
-    throw fileError(path, error);
-  });
-  return { size: found.size, chunks: () => chunksOf(path) };
-}
-
-async function* chunksOf(path: string): AsyncGenerator<Uint8Array> {
-  try {
-    for await (const chunk of createReadStream(path)) yield chunk as Uint8Array;
-  } catch (error) {
-    throw fileError(path, error);
-  }
-}
-
 async function hashSnapshot(path: string): Promise<{ readonly size: number; readonly digest: string }> {
   const hash = createHash('sha256');
-  const source = await snapshotSource(path);
-  for await (const chunk of source.chunks()) hash.update(chunk);
-  return { size: source.size, digest: `sha256:${hash.digest('hex')}` };
-}
-
-/** Whether the record says that the peer is what the snapshot holds: from then on the old shares are the shares. */
-export function restored(run: Pick<Run, 'events'>): boolean {
-  return checksOf(run.events, RESTORED).at(-1)?.ok === true;
-}
-
-/** @param ok false where the peer turned out to have been restarted before it was done: all begins anew on it. */
-export function recordRestored(run: Run, ok: boolean, finding: string): Promise<void> {
-  return run.record({ event: 'check', code: RESTORED, ok, finding });
+  let size = 0;
+  for await (const chunk of readChunks(path)) {
+    hash.update(chunk);
+    size += chunk.length;
+  }
+  return { size, digest: `sha256:${hash.digest('hex')}` };
 }
 
 function notOf(path: string, what: string): QuorateError {

@@ -99,7 +99,7 @@ function logFindings({ file, from, unread, cut }: LogSpan): Said[] {
 }
 
 /** Ceremonies that begin with servers that are sealed or new, which log nothing. */
-const BEGIN_SILENT = new Set(['init', 'unseal', 'recover']);
+const BEGIN_SILENT = new Set(['init', 'unseal', 'recover', 'restore-snapshot']);
 
 function spanFindings({ kind, from, to, peers, calls }: RecordedCeremony, logs: readonly LogSpan[]): Said[] {
   const spans = logs

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { wasCutOff } from '../../../../src/ceremony/kinds/recover/fresh.ts';
-import { QuorateError } from '../../../../src/core/errors.ts';
+import { wasCutOff } from '../../../src/ceremony/snapshot/upload.ts';
+import { QuorateError } from '../../../src/core/errors.ts';
 
 describe('an upload that the listener cut off', () => {
   it.each([

@@ -1,9 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { assertFault, QuorateError } from '../../../core/errors.ts';
-import type { Peer, SealStatus } from '../../../vault/peer.ts';
-import type { Run } from '../../kind.ts';
-import { sealOf } from '../../survey.ts';
-import type { Throwaway } from './throwaway.ts';
+import { assertFault, QuorateError } from '../../core/errors.ts';
+import type { Peer, SealStatus } from '../../vault/peer.ts';
+import type { Run } from '../kind.ts';
+import { sealOf } from '../survey.ts';
+import type { ThrowawayKeys } from './throwaway.ts';
 
 const LOOK_TIMEOUT = 5000;
 const POLL = 500;
@@ -19,13 +19,15 @@ const OPENS_WITHIN = 60_000;
  * is killed before its end keeps the throwaway seal. It seals itself when it is done, and when it failed (OpenBao 2.7.2,
  * HashiCorp Vault 1.14.0); the throwaway shares, which open nothing any more in the first case, tell the two apart. Where
  * it opens itself, its cluster id does.
+ * @param assertRunning for a server that nobody would start again.
  * @returns false when the peer is still the throwaway one, unsealed.
  * @throws QuorateError `not-ready` when it stays sealed though it should open itself, or has lost its data.
  */
 export async function appliesSnapshot(
   run: Pick<Run, 'signal' | 'people'>,
   peer: Peer,
-  held: NonNullable<Throwaway['held']>,
+  held: ThrowawayKeys,
+  assertRunning?: () => Promise<void>,
 ): Promise<boolean> {
   let since = Date.now();
   let before: string | undefined;
@@ -43,6 +45,7 @@ export async function appliesSnapshot(
       });
     }
     if (state === 'throwaway' && lasted > BEGINS_WITHIN) return false;
+    if (state === 'silent') await assertRunning?.();
     if (state === 'silent' && lasted > SILENT && !isSilenceReported) {
       isSilenceReported = true;
       run.people.say(describeSilence(peer));
@@ -85,7 +88,7 @@ function stateOf(seal: SealStatus | undefined, throwaway: string): State {
 async function opens(
   run: Pick<Run, 'signal'>,
   peer: Peer,
-  { shares }: NonNullable<Throwaway['held']>,
+  { shares }: ThrowawayKeys,
 ): Promise<boolean | undefined> {
   try {
     let sealed = true;

@@ -1,7 +1,7 @@
-import { joined } from '../../core/bytes.ts';
+import { joined } from './bytes.ts';
 
 /*
- * The part of Protocol Buffers (proto3 wire format) that the protocol of KMS plugins uses: varints and length-delimited
+ * The part of Protocol Buffers (proto3 wire format) that KMS plugins and Raft snapshots use: varints and length-delimited
  * fields. A compiler of .proto files and its run time would weigh more than the program, for messages of a few fields.
  */
 

@@ -1,0 +1,144 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { assertFault, QuorateError, rethrowBug } from '../../core/errors.ts';
+import type { Leader, Peer } from '../../vault/peer.ts';
+import { serverCli } from '../../vault/server-cli.ts';
+import { askUntil } from '../by-hand.ts';
+import { failed, faultsIn, type Finding, isAccepted } from '../findings.ts';
+import type { Run } from '../kind.ts';
+import { activePeer, onLeader, withActive } from '../leadership.ts';
+import { lookUntil } from '../look-until.ts';
+import { VOTERS, votersHealthy } from '../rotation/voters.ts';
+
+/* The gates of every ceremony that takes the peers of a serving cluster down one at a time. */
+
+/** The time in which a restarted peer has to catch up, on a busy machine too. */
+const CATCH_UP_TIMEOUT_MS = 60_000;
+/** Autopilot reports a stopped or sealed peer as healthy for this long (OpenBao 2.7.2, Vault 2.0.1). */
+const AUTOPILOT_LAG_MS = 10_000;
+const REQUEST_TIMEOUT_MS = 5000;
+const POLL_INTERVAL_MS = 250;
+
+/** A server that has stepped down stays out of elections for 10 s, and may then be elected again (OpenBao 2.7.2). */
+export const STEP_DOWN_TIMEOUT_MS = 25_000;
+
+/**
+ * Reads `sys/leader`, which a peer answers in the middle of a seal migration too.
+ * @returns undefined if the peer is sealed or unreachable.
+ */
+export async function readLeader({ signal }: Pick<Run, 'signal'>, peer: Peer): Promise<Leader | undefined> {
+  try {
+    return await peer.leader({ signal, timeout: REQUEST_TIMEOUT_MS });
+  } catch (error) {
+    assertFault(error);
+    return undefined;
+  }
+}
+
+interface Replication {
+  /** The active node's committed Raft index; undefined where it reports none. */
+  readonly index: number | undefined;
+  /** The peers that are sealed or unreachable, or have not applied that index. */
+  readonly behind: readonly Peer[];
+}
+
+/**
+ * Waits until `peers` have applied all entries that the active node has committed by now. A peer is unsealed, and its
+ * own two indexes agree, up to 10 s before that.
+ * @param tolerated how many of them may stay behind.
+ */
+export async function waitForReplication(
+  run: Pick<Run, 'cluster' | 'signal'>,
+  peers: readonly Peer[],
+  { timeoutMs = CATCH_UP_TIMEOUT_MS, tolerated = 0 } = {},
+): Promise<Replication> {
+  const index = (await (await findActive(run)).leader({ signal: run.signal })).committedIndex;
+  const findBehind = async (): Promise<readonly Peer[]> => {
+    const leaders = await Promise.all(peers.map((peer) => readLeader(run, peer)));
+    return peers.filter((_, at) => {
+      const own = leaders[at];
+      return own === undefined || (index !== undefined && (own.appliedIndex ?? 0) < index);
+    });
+  };
+  const patience = { within: timeoutMs, every: POLL_INTERVAL_MS, signal: run.signal };
+  return { index, behind: await lookUntil(findBehind, ({ length }) => length <= tolerated, patience) };
+}
+
+async function findActive(run: Pick<Run, 'cluster' | 'signal'>): Promise<Peer> {
+  const leaders = await Promise.all(run.cluster.peers.map((peer) => readLeader(run, peer)));
+  return run.cluster.peers.find((_, at) => leaders[at]?.isSelf === true) ?? activePeer(run);
+}
+
+/**
+ * Requires that the cluster keeps its quorum without `peer`: every other peer is unsealed and has caught up, and
+ * autopilot agrees. Does nothing if `peer` is down already, or if the `voters` check was accepted.
+ * @throws QuorateError `preflight-failed`.
+ */
+export async function assertSpare(run: Run, peer: Peer): Promise<void> {
+  if (isAccepted(run, VOTERS) || (await readLeader(run, peer)) === undefined) return;
+  const others = run.cluster.peers.filter((one) => one !== peer);
+  const { index, behind } = await waitForReplication(run, others);
+  if (behind.length > 0) throw notSpare(peer, behind.map(describeLag));
+  const failures = await withActive(run, async (session) => {
+    const isBlind = index === undefined && others.length > 0;
+    if (isBlind && (await session.peer.sealStatus({ signal: run.signal })).storageType === 'raft') {
+      await sleep(AUTOPILOT_LAG_MS, undefined, { signal: run.signal });
+    }
+    return (await votersHealthy(run, session, CATCH_UP_TIMEOUT_MS, index)).filter(({ ok }) => !ok);
+  });
+  if (failures.length > 0) throw notSpare(peer, failures);
+}
+
+/**
+ * Requires that a majority of the peers is unsealed and has caught up, not counting `peer`. A cluster of one or two
+ * peers has no such majority, and passes.
+ * @throws QuorateError `preflight-failed`.
+ */
+export async function assertQuorumWithout(run: Run, peer: Peer): Promise<void> {
+  const others = run.cluster.peers.filter((one) => one !== peer);
+  const tolerated = others.length - (Math.floor(run.cluster.peers.length / 2) + 1);
+  if (tolerated < 0) return;
+  const { behind } = await waitForReplication(run, others, { tolerated });
+  if (behind.length > tolerated) throw notSpare(peer, behind.map(describeLag));
+}
+
+const describeLag = ({ name }: Peer): Finding =>
+  failed(VOTERS, `${name} is sealed, unreachable or behind the active node`, 'quorate status shows its state.');
+
+function notSpare(peer: Peer, failures: readonly Finding[]): QuorateError {
+  const message = `the cluster cannot do without ${peer.name} now: ${failures[0]?.finding ?? ''}`.slice(0, 390);
+  return new QuorateError('preflight-failed', message, {
+    faults: faultsIn(failures),
+    hint: 'Fix these and resume the ceremony.',
+  });
+}
+
+/**
+ * Has the active node step down, once another peer can take over. Where the token may not, an operator is asked to.
+ * @param isDone whether the step-down has had the effect that the caller waits for.
+ * @param only the peer that is meant. A standby would forward the request, and depose another peer.
+ */
+export async function stepDown(run: Run, isDone: () => Promise<boolean>, only?: Peer): Promise<void> {
+  const refusing = await onLeader(run, async ({ peer, session }) => {
+    if (only !== undefined && peer !== only) return undefined;
+    await assertSpare(run, peer);
+    if ((await readLeader(run, peer))?.isSelf !== true) return undefined;
+    const reply = await session.request('POST', 'sys/step-down', {}).catch((error: unknown) => {
+      // The caller checks which peer is active afterwards.
+      rethrowBug(error);
+      return undefined;
+    });
+    await run.record({
+      event: 'request',
+      peer: peer.name,
+      request: 'POST sys/step-down',
+      expected: { status: 204 },
+      actual: { status: reply?.status ?? 0 },
+    });
+    return reply?.status === 403 ? peer.name : undefined;
+  });
+  if (refusing === undefined) return;
+  await askUntil(run, {
+    say: `This login may not have ${refusing} step down. Do it there with one that may: ${serverCli()} operator step-down.`,
+    why: async () => ((await isDone()) ? undefined : `${refusing} still leads`),
+  });
+}

@@ -1,0 +1,15 @@
+import type { Context } from '../../../cli/context.ts';
+import type { TemporaryServers } from '../../snapshot/temporary-server.ts';
+
+/** Starts servers on this machine. Few ceremonies do, so the code is loaded at the first use. */
+export function temporaryServersOf(context: Context): TemporaryServers {
+  const load = async (): Promise<TemporaryServers> => {
+    const { createTemporaryServers } = await import('../../../rehearsal/temporary-server.ts');
+    const { findServer } = await context.programs();
+    return createTemporaryServers({ findServer, env: context.env, signal: context.signal });
+  };
+  return {
+    findProgram: async (flavour) => (await load()).findProgram(flavour),
+    start: async (flavour) => (await load()).start(flavour),
+  };
+}

@@ -1,0 +1,47 @@
+import { defineCommand } from '../../cli/command.ts';
+import { QuorateError } from '../../core/errors.ts';
+import { conductShort, wholeClusterOptions } from './short-ceremony.ts';
+
+/** `quorate restart`: a rolling restart or upgrade. */
+export const command = defineCommand({
+  arguments: [{ name: 'SCRIPT', optional: true, description: 'a reviewed restart script' }],
+  options: {
+    'restart-command': {
+      value: 'COMMAND',
+      description: 'a shell command that restarts $QUORATE_PEER at $QUORATE_PEER_HOST (default: ask an operator)',
+    },
+    'to-version': { value: 'VERSION', description: 'an upgrade: every peer must come back with this version' },
+    'peer': { value: 'NAME', repeat: true, description: 'restart only this peer (default: all)' },
+    'timeout': { value: 'SECONDS', description: 'how long a peer may take to come back (default: 300)' },
+    ...wholeClusterOptions,
+  },
+  examples: [
+    { command: 'quorate restart', text: 'asks an operator to restart each server in turn' },
+    {
+      command: `quorate restart --restart-command 'kubectl delete pod "$QUORATE_PEER"'`,
+      text: 'restarts pods, standbys first',
+    },
+    { command: 'quorate restart --to-version 2.0.1', text: 'an upgrade, with a snapshot before it' },
+    { command: 'quorate restart ceremonies/restart.yaml', text: 'from a reviewed script' },
+  ],
+  run(context, values, [file]) {
+    const flags = {
+      'restart-command': values['restart-command'],
+      'to-version': values['to-version']?.replace(/^v/, ''),
+      'peers': values.peer,
+      'timeout-seconds': values.timeout === undefined ? undefined : Number(values.timeout),
+    };
+    if (values.timeout !== undefined && !/^\d+$/.test(values.timeout)) {
+      throw new QuorateError('usage', '--timeout takes a number of seconds');
+    }
+    if (file !== undefined && Object.values(flags).some((value) => value !== undefined)) {
+      throw new QuorateError('usage', 'restart takes its settings from a script or from options, not from both', {
+        hint: 'Put the setting into the script, where reviewers see it.',
+      });
+    }
+    return conductShort(context, 'restart', values, {
+      file,
+      flags: (cluster) => ({ title: `Rolling restart of ${cluster}`, ...flags }),
+    });
+  },
+});

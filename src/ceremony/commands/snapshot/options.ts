@@ -1,0 +1,26 @@
+import { resolve } from 'node:path';
+import type { OptionValues } from '../../../cli/command.ts';
+import type { Context } from '../../../cli/context.ts';
+import { QuorateError } from '../../../core/errors.ts';
+
+/** The options that name a snapshot's shares. */
+export const generationOptions = {
+  generation: { value: 'N', description: "the roster generation of the snapshot's shares, if quorate cannot tell" },
+  roster: { value: 'FILE', description: "the roster of the snapshot's shares, if the current one does not know them" },
+} as const;
+
+/** Returns the script entries that name a snapshot and its shares. @throws QuorateError `usage`. */
+export function snapshotEntries(
+  { cwd }: Pick<Context, 'cwd'>,
+  file: string,
+  { generation, roster }: OptionValues<typeof generationOptions>,
+): Readonly<Record<string, unknown>> {
+  if (generation !== undefined && !/^[1-9]\d{0,5}$/.test(generation)) {
+    throw new QuorateError('usage', '--generation takes a number, as the roster has it');
+  }
+  return {
+    file: resolve(cwd, file),
+    generation: generation === undefined ? undefined : Number(generation),
+    roster: roster === undefined ? undefined : resolve(cwd, roster),
+  };
+}

@@ -1,0 +1,44 @@
+import { defineCommand } from '../../../cli/command.ts';
+import { clusterChoice } from '../../../cli/cluster-options.ts';
+import { conductShort, wholeClusterOptions } from '../short-ceremony.ts';
+import { generationOptions, snapshotEntries } from './options.ts';
+
+/** `quorate snapshot restore`: onto empty servers, or in place. */
+export const command = defineCommand({
+  arguments: [{ name: 'FILE', description: 'a Raft snapshot, saved by quorate or by another tool' }],
+  options: {
+    'in-place': { description: 'replace the data of the cluster that serves now, after saving it' },
+    'yes': { description: 'with --in-place: do not ask for confirmation' },
+    'on': { value: 'PEER', description: 'the peer that starts with an empty data folder (default: the first)' },
+    'skip-join': { description: 'restore that peer alone; the others join later' },
+    'restart-command': {
+      value: 'COMMAND',
+      description: 'a shell command that restarts $QUORATE_PEER at $QUORATE_PEER_HOST (default: ask an operator)',
+    },
+    ...generationOptions,
+    ...wholeClusterOptions,
+  },
+  examples: [
+    { command: 'quorate snapshot restore prod.snap', text: 'onto new servers, or servers that no longer unseal' },
+    { command: 'quorate snapshot restore prod.snap --in-place', text: 'takes the running cluster back in time' },
+    { command: 'quorate ceremony new restore-snapshot', text: 'a script to review first' },
+  ],
+  async run(context, values, [file = '']) {
+    const entries = snapshotEntries(context, file, values);
+    if (values['in-place'] === true && values.yes !== true) {
+      const { name } = await context.cluster(clusterChoice(values));
+      const question = `Everything that was written to ${name} after the snapshot will be gone.`;
+      await context.prompts.typed(question, name, { instead: '--yes' });
+    }
+    return conductShort(context, 'restore-snapshot', values, {
+      flags: (cluster) => ({
+        'title': `Restore of ${cluster} from a snapshot`,
+        ...entries,
+        'in-place': values['in-place'],
+        'peer': values.on,
+        'join': values['skip-join'] === true ? false : undefined,
+        'restart-command': values['restart-command'],
+      }),
+    });
+  },
+});

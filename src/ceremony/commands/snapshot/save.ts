@@ -1,0 +1,66 @@
+import { resolve } from 'node:path';
+import { clusterChoice, clusterOptions } from '../../../cli/cluster-options.ts';
+import { defineCommand } from '../../../cli/command.ts';
+import { EXIT, QuorateError } from '../../../core/errors.ts';
+import { shownPath, tableLines } from '../../../core/layout.ts';
+import type { Roster } from '../../roster/schema.ts';
+import { describeQuorum } from '../../snapshot/inspect.ts';
+import { type Manifest, MANIFEST_SUFFIX } from '../../snapshot/manifest.ts';
+import { pruneSnapshots, saveSnapshot } from '../../snapshot/save.ts';
+import { endLogin } from '../ceremony/conduct.ts';
+import { ceremonyPlace } from '../ceremony/place.ts';
+
+const { cluster: clusterOption, address, ca, pin } = clusterOptions;
+
+/** `quorate snapshot save`: a checked snapshot with its manifest, for a timer or cron. */
+export const command = defineCommand({
+  arguments: [{ name: 'DIR', description: 'the folder for the snapshots; it is created if it is missing' }],
+  options: {
+    keep: { value: 'N', description: "afterwards delete this cluster's oldest snapshots in DIR, so that N remain" },
+    cluster: clusterOption,
+    address,
+    ca,
+    pin,
+  },
+  examples: [{ command: 'quorate snapshot save /var/backups/vault --keep 48', text: 'from an hourly timer' }],
+  async run(context, values, [directory = '']) {
+    const { output, cwd, signal } = context;
+    if (values.keep !== undefined && !/^[1-9]\d{0,5}$/.test(values.keep)) {
+      throw new QuorateError('usage', '--keep takes a number from 1 on');
+    }
+    const folder = resolve(cwd, directory);
+    const cluster = await context.cluster(clusterChoice(values));
+    const held = context.heldLogin(cluster);
+    const place = await ceremonyPlace(context, cluster, undefined, held.login);
+    const saved = await output
+      .progress(`saving a snapshot of ${cluster.name}`, () => saveSnapshot({ ...place, signal }, folder))
+      .finally(() => endLogin(context, held));
+    const { path, manifest } = saved;
+    const warning = checkRoster(manifest, place.roster);
+    // Older snapshots may be the only ones whose shares are known.
+    const isPruned = values.keep !== undefined && warning === undefined;
+    const deleted = isPruned ? await pruneSnapshots(folder, saved, Number(values.keep)) : [];
+    const { roster, ...facts } = manifest;
+    const generation = warning === undefined ? (roster?.generation ?? null) : null;
+    output.result({ ...facts, file: path, manifest: `${path}${MANIFEST_SUFFIX}`, generation, deleted, warning }, () =>
+      tableLines([
+        ['saved', shownPath(cwd, path)],
+        ['size', `${manifest.size} bytes, Raft index ${manifest['raft-index']}`],
+        ['shares', `${describeQuorum(manifest)}, ${generation === null ? 'generation unknown' : `generation ${generation}`}`],
+        ...deleted.map((one) => ['deleted', shownPath(cwd, one)]),
+      ]),
+    );
+    if (warning === undefined) return EXIT.done;
+    output.warn(warning);
+    return EXIT.unverified;
+  },
+});
+
+function checkRoster(manifest: Manifest, roster: Roster | undefined): string | undefined {
+  const kept = 'The snapshot is saved, and no older one was deleted.';
+  if (manifest['roster-in-doubt'] === true) {
+    return `The cluster's keys have changed, but the roster has not. ${kept} Copy the roster of the latest rotation or drill to this machine.`;
+  }
+  if (roster === undefined || manifest.roster !== undefined) return undefined;
+  return `The roster does not describe this cluster's ${describeQuorum(manifest)} shares. ${kept} Copy the current roster to this machine.`;
+}

@@ -1,0 +1,86 @@
+import { resolve } from 'node:path';
+import { defineCommand } from '../../../cli/command.ts';
+import type { Context } from '../../../cli/context.ts';
+import { QuorateError } from '../../../core/errors.ts';
+import { minuteOf, shownPath, tableLines, wrapLines } from '../../../core/layout.ts';
+import { FLAVOUR_NAMES } from '../../../vault/flavour.ts';
+import { describeQuorum } from '../../snapshot/inspect.ts';
+import { loadSnapshot } from '../../snapshot/load.ts';
+import { conductShort, wholeClusterOptions } from '../short-ceremony.ts';
+import { generationOptions, snapshotEntries } from './options.ts';
+
+const { remote: _, ...roomOptions } = wholeClusterOptions;
+
+const openOptions = {
+  ...generationOptions,
+  'server': { value: 'SERVER', choices: ['openbao', 'vault'], description: 'default: the one that wrote the snapshot' },
+  'seal-config': { value: 'FILE', description: 'for auto-unseal: a file with the seal stanza, and nothing else' },
+  'seal-env': { value: 'NAME', repeat: true, description: 'pass this variable on to the seal, such as VAULT_TOKEN' },
+  ...roomOptions,
+} as const;
+
+/** `quorate snapshot verify`: checks a file, and with a quorum proves that it opens. */
+export const command = defineCommand({
+  arguments: [{ name: 'FILE', description: 'a Raft snapshot, saved by quorate or by another tool' }],
+  options: {
+    open: { description: 'have custodians open it on a temporary server, decrypt every entry, and keep a record' },
+    ...openOptions,
+  },
+  examples: [
+    { command: 'quorate snapshot verify prod.snap', text: 'checksums and manifest; needs no shares and no server' },
+    { command: 'quorate snapshot verify prod.snap --open', text: 'the full proof; the cluster is not contacted' },
+    { command: 'quorate snapshot verify prod.snap --open --seal-config seal.hcl', text: 'with auto-unseal' },
+  ],
+  async run(context, values, [file = '']) {
+    if (values.open === true) {
+      const sealConfig = values['seal-config'];
+      return conductShort(context, 'verify-snapshot', values, {
+        flags: (cluster) => ({
+          'title': `Verification of a snapshot of ${cluster}`,
+          ...snapshotEntries(context, file, values),
+          'server': values.server,
+          'seal-config': sealConfig === undefined ? undefined : resolve(context.cwd, sealConfig),
+          'seal-env': values['seal-env'],
+        }),
+      });
+    }
+    const unused = Object.keys(openOptions).find((name) => values[name as keyof typeof openOptions] !== undefined);
+    if (unused !== undefined) throw new QuorateError('usage', `--${unused} has no effect without --open`);
+    return checkFile(context, resolve(context.cwd, file));
+  },
+});
+
+async function checkFile({ output, cwd }: Context, path: string): Promise<undefined> {
+  const snapshot = await output.progress(`reading ${shownPath(cwd, path)}`, () => loadSnapshot(path));
+  const { manifest, digest, size, taken, entries, flavour, version, seal, quorum } = snapshot;
+  const generation = manifest?.['roster-in-doubt'] === true ? undefined : manifest?.roster?.generation;
+  const result = {
+    'file': path,
+    digest,
+    size,
+    taken,
+    'raft-index': snapshot.raftIndex,
+    entries,
+    'server': flavour,
+    'version': version ?? null,
+    seal,
+    ...quorum,
+    'cluster': manifest?.cluster ?? null,
+    'cluster-id': manifest?.['cluster-id'] ?? null,
+    'generation': generation ?? null,
+    'checked': manifest === undefined ? ['checksums'] : ['checksums', 'manifest'],
+  };
+  output.result(result, () => [
+    ...tableLines([
+      ['checksums', output.paint.good('ok')],
+      ['manifest', manifest === undefined ? 'none' : `${output.paint.good('ok')}, cluster ${manifest.cluster}`],
+      ['taken', `${minuteOf(taken)} UTC, by ${FLAVOUR_NAMES[flavour]} ${version ?? ''}`],
+      ['contents', `${entries} entries, ${size} bytes, Raft index ${snapshot.raftIndex}`],
+      ['seal', seal],
+      ['shares', `${describeQuorum(quorum)}, generation ${generation ?? 'unknown'}`],
+    ]),
+    '',
+    ...wrapLines('Not checked: that the shares open it, and that its data decrypts. Add --open for that.'),
+  ]);
+  return undefined;
+}

@@ -1,0 +1,22 @@
+import * as v from 'valibot';
+import { COMMON, filePath, line, peerName, restartCommand } from '../../script.ts';
+
+export const restartScript = v.strictObject({
+  'ceremony': v.literal('restart'),
+  ...COMMON,
+  /** Without one, an operator restarts each server when asked to. */
+  'restart-command': v.optional(restartCommand),
+  /** The version that every peer must run afterwards. Without one, no peer may change its version. */
+  'to-version': v.optional(v.pipe(v.string(), v.regex(/^\d+\.\d+\.\d+(?:-[\w.]{1,30})?$/, 'a version such as 2.0.1'))),
+  /** Default: all peers. */
+  'peers': v.optional(v.pipe(v.array(peerName), v.minLength(1))),
+  /** How long a restarted peer may take to answer, and again to catch up. */
+  'timeout-seconds': v.optional(v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(86_400)), 300),
+  /** Where the snapshot from before an upgrade goes, and what becomes of it. */
+  'snapshot': v.optional(v.strictObject({ folder: v.optional(filePath), kept: line, destroyed: line })),
+});
+
+export type RestartScript = v.InferOutput<typeof restartScript>;
+
+/** Whether a server's version, such as `1.21.4+ent`, is the release `wanted`. */
+export const isVersion = (version: string, wanted: string): boolean => version.split('+')[0] === wanted.split('+')[0];

@@ -1,0 +1,214 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { assertFault, EXIT, isUnanswered, QuorateError } from '../../../core/errors.ts';
+import { writeExclusive } from '../../../core/files/files.ts';
+import type { Peer } from '../../../vault/peer.ts';
+import { note } from '../../acts.ts';
+import { isAccepted } from '../../findings.ts';
+import type { Run, Step } from '../../kind.ts';
+import { activePeer, withLogin } from '../../leadership.ts';
+import { freeingOnError, holdsLock, lockStep, takeLock } from '../../lock-steps.ts';
+import type { HeldShares } from '../../quorum/held-shares.ts';
+import { checksOf, linesOf } from '../../record/events.ts';
+import { takeSnapshot } from '../../rotation/snapshot.ts';
+import { VOTERS } from '../../rotation/voters.ts';
+import { chooseSnapshot, recordChoice, recordedChoice, resumeChoice } from '../../snapshot/choice.ts';
+import { SNAPSHOT_PATH } from '../../snapshot/download.ts';
+import { inspectSnapshot, readChunks } from '../../snapshot/inspect.ts';
+import { createManifest, MANIFEST_SUFFIX, renderManifest } from '../../snapshot/manifest.ts';
+import { TEMPORARY_SERVER, withOpenSnapshot } from '../../snapshot/recovery-mode.ts';
+import { FORCE_RESTORE_PATH, uploadSnapshot, wasCutOff } from '../../snapshot/upload.ts';
+import { isOpen, surveyCluster } from '../../survey.ts';
+import { readLockTime } from '../restore/lock-time.ts';
+import { isRestored, recordRestored, type RestorePlan, sharesOf } from '../restore/plan.ts';
+import { restartOutdated, unsealRestored } from './peers.ts';
+import { needsForce } from './preflight.ts';
+import type { RestoreSnapshotScript } from './script.ts';
+
+/*
+ * A server answers a restore before it applies it, and never reports the result. The ceremony lock is the witness: it
+ * was written after the snapshot, so the cluster holds the snapshot once the lock's entry has gone back in time.
+ */
+
+const SENDING = 'restore-sending';
+const FORCED = 'forced';
+const MAX_UPLOADS = 3;
+/** A server stops serving at once when it begins to apply a snapshot. After this long, it never will. */
+const BEGIN_TIMEOUT_MS = 20_000;
+const APPLY_TIMEOUT_MS = 30 * 60_000;
+const REQUEST_TIMEOUT_MS = 5000;
+const POLL_INTERVAL_MS = 500;
+
+/** Whether a snapshot has left that the cluster may still apply. */
+const isInFlight = (run: Pick<Run, 'events'>): boolean => checksOf(run.events, SENDING).at(-1)?.ok === true;
+
+export function inPlaceSteps(script: RestoreSnapshotScript, plan: RestorePlan, held: HeldShares): readonly Step[] {
+  const steps: readonly Step[] = [
+    {
+      id: 'safety',
+      title: "the cluster's current state is saved, and the snapshot is checked against it",
+      who: 'administrator',
+      done: isInFlight,
+      run: (run) => saveCurrentState(run, script),
+    },
+    {
+      id: 'prove',
+      title: 'a snapshot from before a rotation is opened with its shares on a temporary server first',
+      who: 'custodians',
+      done: isInFlight,
+      async run(run) {
+        if (recordedChoice(run)?.[FORCED] !== true || isAccepted(run, TEMPORARY_SERVER)) return;
+        const { snapshot } = await resumeChoice(run, script);
+        const set = sharesOf(plan, await plan.source(run));
+        await withOpenSnapshot(run, { snapshot, flavour: snapshot.flavour, set, held }, () => Promise.resolve());
+      },
+    },
+    {
+      id: 'restore',
+      title: "the snapshot replaces the cluster's data; peers that seal themselves are unsealed with its shares",
+      who: 'administrator, custodians',
+      done: isRestored,
+      run: (run) => restore(run, script, plan),
+    },
+  ];
+  return [{ ...lockStep, done: isInFlight }, ...steps.map((step) => freeingOnError(step, (run) => !isInFlight(run)))];
+}
+
+async function saveCurrentState(run: Run, script: RestoreSnapshotScript): Promise<void> {
+  await takeSnapshot(run, {});
+  const file = linesOf(run.events, 'snapshot').at(-1)?.file;
+  if (file === undefined) throw new QuorateError('server-unsupported', 'a snapshot needs storage "raft"');
+  const live = await inspectSnapshot(readChunks(file), file);
+  const seal = await (await activePeer(run)).sealStatus({ signal: run.signal });
+  const manifest = createManifest(live, { cluster: run.cluster, seal, roster: run.roster });
+  await writeExclusive(`${file}${MANIFEST_SUFFIX}`, renderManifest(manifest));
+  const choice = await chooseSnapshot(run, script, live);
+  await recordChoice(run, choice, { [FORCED]: needsForce(choice.snapshot, live) });
+}
+
+async function restore(run: Run, script: RestoreSnapshotScript, plan: RestorePlan): Promise<void> {
+  const wait = (isFresh: boolean): Promise<boolean> => waitUntilApplied(run, plan, isFresh);
+  let isApplied = isInFlight(run) && (await wait(false));
+  for (let uploads = 0; !isApplied; uploads += 1) {
+    if (isInFlight(run)) {
+      await recordSending(run, 'the cluster has not applied the snapshot');
+      if (uploads === MAX_UPLOADS) {
+        throw new QuorateError('not-ready', 'the cluster takes the snapshot, but does not apply it', {
+          hint: 'Nothing was changed. Check the log and the free disk space of the active node, and resume the ceremony.',
+        });
+      }
+      // The cluster has gone on serving since the last one.
+      await saveCurrentState(run, script);
+    }
+    await send(run, plan);
+    isApplied = await wait(true);
+  }
+  const { taken } = await plan.source(run);
+  await recordRestored(run, true, `the cluster has applied the snapshot of ${taken}`);
+  await run.record({ event: 'lock', state: 'released' });
+}
+
+/** Records a snapshot that is about to leave, or with `failure` that it has had no effect. */
+function recordSending(run: Run, failure?: string, lockTime = ''): Promise<void> {
+  const finding = (failure ?? 'the snapshot is sent to the active node').slice(0, 390);
+  return run.record({ event: 'check', code: SENDING, ok: failure === undefined, finding, facts: { lock: lockTime } });
+}
+
+async function send(run: Run, plan: RestorePlan): Promise<void> {
+  const source = await plan.source(run);
+  const closed = (await surveyCluster(run, REQUEST_TIMEOUT_MS)).filter((one) => !isOpen(one));
+  if (closed.length > 0 && !isAccepted(run, VOTERS)) {
+    const names = closed.map(({ peer }) => peer.name).join(', ');
+    throw new QuorateError('not-ready', `a peer is sealed or unreachable, and would miss the restore: ${names}`, {
+      hint: 'Nothing was changed. Start it, run quorate unseal, and resume the ceremony.',
+    });
+  }
+  await takeLock(run);
+  const path = recordedChoice(run)?.[FORCED] === true ? FORCE_RESTORE_PATH : SNAPSHOT_PATH;
+  const peer = await activePeer(run);
+  await withLogin(run, peer, async (session) => {
+    const lockTime = await readLockTime(session);
+    if (lockTime === undefined || !(await holdsLock(run, session))) {
+      throw new QuorateError('server-unsupported', 'without the ceremony lock, a restore in place cannot be confirmed', {
+        hint: 'Nothing was changed. Mount a KV store of version 2 at quorate/, and resume the ceremony.',
+      });
+    }
+    await recordSending(run, undefined, lockTime);
+    const started = Date.now();
+    try {
+      await run.people.progress(`sending the snapshot to ${peer.name}`, () => uploadSnapshot(run, session, path, source));
+    } catch (error) {
+      assertFault(error);
+      return handleFailedUpload(run, peer, error, Date.now() - started);
+    }
+    const [expected, actual] = [{ status: 204 }, { status: 204, digest: source.digest }];
+    await run.record({ event: 'request', peer: peer.name, request: `POST ${path}`, expected, actual });
+  });
+}
+
+/** Throws after a plain refusal. After any other failure the server may have the snapshot, which the caller finds out. */
+async function handleFailedUpload(run: Run, peer: Peer, error: QuorateError, elapsedMs: number): Promise<void> {
+  const isOtherSeal = error.message.includes('could not verify hash file');
+  const isCutOff = wasCutOff(error, elapsedMs) && !isUnanswered(error);
+  if (error.code === 'record-invalid') throw error;
+  if (!isOtherSeal && !isCutOff && error.code !== 'denied') return note(run, `${error.message}. Checking the cluster.`);
+  await recordSending(run, error.message);
+  if (error.code === 'denied') throw error;
+  throw new QuorateError('server-error', isCutOff ? error.message : `the seal of ${peer.name} cannot decrypt the snapshot`, {
+    hint: isCutOff
+      ? `Nothing was changed. Set http_read_timeout = "1h" in the listener of ${peer.name}, and resume the ceremony.`
+      : "Nothing was changed. The snapshot needs the seal and key of its time: start empty servers with that seal, and restore it there.",
+  });
+}
+
+/**
+ * @param isFresh the token worked a moment ago, so that a denial shows that the snapshot has replaced it.
+ * @returns false if the cluster goes on serving its own data.
+ */
+async function waitUntilApplied(run: Run, plan: RestorePlan, isFresh: boolean): Promise<boolean> {
+  const source = await plan.source(run);
+  const deadline = Date.now() + APPLY_TIMEOUT_MS;
+  let unchangedSince = Date.now();
+  let sealedSince = Date.now();
+  run.people.say('  waiting until the cluster has applied the snapshot: restart no server');
+  while (Date.now() < deadline) {
+    const surveys = await surveyCluster(run, REQUEST_TIMEOUT_MS);
+    const active = surveys.find(({ state }) => state === 'active');
+    const state = active === undefined ? undefined : await readWitness(run, active.peer, isFresh);
+    if (state === 'applied') return true;
+    if (state === undefined) unchangedSince = Date.now();
+    else if (Date.now() - unchangedSince > BEGIN_TIMEOUT_MS) return false;
+    const sealed = surveys.filter((one) => one.state === 'sealed');
+    if (active !== undefined || sealed.length === 0) sealedSince = Date.now();
+    const isDown = sealed.length === surveys.length || Date.now() - sealedSince > BEGIN_TIMEOUT_MS;
+    if (isDown && !source.opensItself) {
+      await restartOutdated(run, plan, source);
+      await unsealRestored(run, plan, source);
+      sealedSince = Date.now();
+    }
+    await sleep(POLL_INTERVAL_MS, undefined, { signal: run.signal });
+  }
+  throw new QuorateError('outcome-unknown', 'the cluster does not serve after the snapshot was sent', {
+    hint: 'Check the log of the peer that was active. Start servers that are down, and resume the ceremony.',
+  });
+}
+
+/** Returns undefined while the peer cannot answer. */
+async function readWitness(run: Run, peer: Peer, isFresh: boolean): Promise<'applied' | 'unchanged' | undefined> {
+  const before = String(checksOf(run.events, SENDING).at(-1)?.facts?.['lock']);
+  let time: string | undefined;
+  try {
+    time = await withLogin(run, peer, readLockTime);
+  } catch (error) {
+    assertFault(error);
+    if (error.exit !== EXIT.denied) return undefined;
+    if (isFresh) return 'applied';
+    throw new QuorateError(error.code, error.message, {
+      hint: 'The snapshot may have replaced this login. Log in as you did when it was taken, and resume the ceremony.',
+    });
+  }
+  if (time === before) return 'unchanged';
+  if (time === undefined || Date.parse(time) < Date.parse(before)) return 'applied';
+  throw new QuorateError('outcome-unknown', 'another ceremony has taken the lock since the snapshot was sent', {
+    hint: 'This ceremony cannot tell whether the snapshot was applied. Check the data, and start a new restore if needed.',
+  });
+}

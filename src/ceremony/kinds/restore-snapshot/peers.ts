@@ -1,0 +1,119 @@
+import { isQuorateError, QuorateError } from '../../../core/errors.ts';
+import type { Peer } from '../../../vault/peer.ts';
+import { joinRaftCluster } from '../../../vault/raft-join.ts';
+import { note } from '../../acts.ts';
+import { askUntil, restartByHand } from '../../by-hand.ts';
+import { waitForReplication } from '../../cluster/rolling.ts';
+import { type Run, runWith, type Step } from '../../kind.ts';
+import { activePeer } from '../../leadership.ts';
+import { lookUntil } from '../../look-until.ts';
+import { describeQuorum, isSameQuorum } from '../../snapshot/inspect.ts';
+import { describeState, isOpen, type PeerSurvey, sealOf, surveyPeers } from '../../survey.ts';
+import { assertOneCluster } from '../../unseal/identity.ts';
+import { named } from '../../unseal/target.ts';
+import { unsealPeers } from '../../unseal/unsealing.ts';
+import { type RestorePlan, type RestoreSource, sharesOf } from '../restore/plan.ts';
+
+const REQUEST_TIMEOUT_MS = 5000;
+const POLL_INTERVAL_MS = 250;
+const START_TIMEOUT_MS = 120_000;
+
+const survey = (run: Run, peers: readonly Peer[]): Promise<readonly PeerSurvey[]> =>
+  surveyPeers(peers, { signal: run.signal, timeout: REQUEST_TIMEOUT_MS });
+
+function waitForAll(
+  run: Run,
+  peers: readonly Peer[],
+  isReady: (one: PeerSurvey) => boolean,
+): Promise<readonly PeerSurvey[]> {
+  const patience = { within: START_TIMEOUT_MS, every: POLL_INTERVAL_MS, signal: run.signal };
+  return lookUntil(() => survey(run, peers), (surveys) => surveys.every(isReady), patience);
+}
+
+/** The other peers join the restored one, or are unsealed again, and catch up. */
+export function peersStep(plan: RestorePlan): Step {
+  return {
+    id: 'peers',
+    title: 'every peer is a member of the restored cluster, is unsealed, and has caught up',
+    who: 'administrator, custodians',
+    done: () => false,
+    async run(run) {
+      const source = await plan.source(run);
+      const { peers } = run.cluster;
+      for (const { peer, state } of await survey(run, peers)) if (state === 'unreachable') await startEmpty(run, peer);
+      await restartOutdated(run, plan, source);
+      for (const { peer, state } of await survey(run, peers)) {
+        if (state !== 'uninitialised') continue;
+        const active = await activePeer(run);
+        if (await joinRaftCluster(peer, active, { signal: run.signal })) await note(run, `${peer.name} joins ${active.name}`);
+      }
+      await unsealRestored(run, plan, source);
+      const surveys = await run.people.progress('waiting until all peers are unsealed', () => waitForAll(run, peers, isOpen));
+      const closed = surveys.filter((one) => !isOpen(one));
+      if (closed.length > 0) throw notBack(closed.map((one) => named(one.peer.name, describeState(one))));
+      const { behind } = await run.people.progress('waiting until all peers have caught up', () =>
+        waitForReplication(run, peers),
+      );
+      if (behind.length > 0) throw notBack(behind.map(({ name }) => `${name} does not catch up with the active node`));
+      await assertOneCluster(run, peers, source.clusterId);
+    },
+  };
+}
+
+async function startEmpty(run: Run, peer: Peer): Promise<void> {
+  await askUntil(run, {
+    say: `Start the server of ${peer.name}, and no other, with a new empty data folder. It joins the restored cluster.`,
+    task: { action: 'start-empty', peer: peer.name },
+    why: async () => {
+      const seal = await sealOf(peer, { signal: run.signal, timeout: REQUEST_TIMEOUT_MS });
+      return seal === undefined ? `${peer.name} does not answer` : undefined;
+    },
+  });
+}
+
+/**
+ * Restarts the sealed peers that want another number of shares than the snapshot has. A server keeps the numbers from
+ * before a restore in memory, and a peer with `retry_join` may have begun to join the throwaway cluster.
+ */
+export async function restartOutdated(run: Run, plan: RestorePlan, { quorum, opensItself }: RestoreSource): Promise<void> {
+  if (quorum === undefined || opensItself) return;
+  const isOutdated = ({ state, seal }: PeerSurvey): boolean =>
+    state === 'sealed' && seal !== undefined && !isSameQuorum(seal, quorum);
+  for (const { peer } of (await survey(run, run.cluster.peers)).filter(isOutdated)) {
+    const isBack = async (): Promise<boolean> =>
+      (await survey(run, [peer])).every((one) => one.state !== 'unreachable' && !isOutdated(one));
+    const say = `Restart the server of ${peer.name}, and no other, and leave it sealed.`;
+    await restartByHand(run, peer, say, { isBack, command: plan.restartCommand });
+    const [after] = await waitForAll(run, [peer], ({ state }) => state !== 'unreachable');
+    if (after?.seal === undefined) throw notBack([`${peer.name} does not answer after its restart`]);
+    if (isOutdated(after)) throw missedRestore(`${peer.name} wants ${describeQuorum(after.seal)} shares`);
+  }
+}
+
+/** Gives the snapshot's shares to every sealed peer. */
+export async function unsealRestored(run: Run, plan: RestorePlan, source: RestoreSource): Promise<void> {
+  const sealed = (await survey(run, run.cluster.peers)).flatMap(({ peer, state, seal }) =>
+    state === 'sealed' && seal !== undefined ? [{ peer, seal }] : [],
+  );
+  if (source.opensItself || sealed.length === 0) return;
+  const set = sharesOf(plan, source);
+  const held = run.remote === undefined ? plan.held : undefined;
+  await held?.collect(run, set, source.quorum?.threshold ?? 0);
+  const refused: Run['people']['refused'] = (error) =>
+    isQuorateError(error, 'shares-wrong') ? Promise.reject(missedRestore(error.message)) : run.people.refused(error);
+  const options = held === undefined ? { set } : { set, kept: held.list };
+  const left = await unsealPeers(runWith(run, { people: { refused } }), sealed, options);
+  if (left.length > 0) throw notBack(left.map(({ peer, why }) => named(peer, why)));
+}
+
+function missedRestore(evidence: string): QuorateError {
+  return new QuorateError('not-ready', `a peer does not hold the snapshot: ${evidence}`.slice(0, 390), {
+    hint: 'If all peers are sealed, unseal them with the current shares (quorate unseal). Otherwise start that peer with an empty data folder. Then resume the ceremony.',
+  });
+}
+
+function notBack(reasons: readonly string[]): QuorateError {
+  return new QuorateError('not-ready', reasons.join('; ').slice(0, 390), {
+    hint: "Check that peer's log, and that the active node can reach its cluster port. Then resume the ceremony.",
+  });
+}

@@ -1,0 +1,155 @@
+import { isQuorateError, QuorateError } from '../../../core/errors.ts';
+import type { Peer } from '../../../vault/peer.ts';
+import { haveDone, note } from '../../acts.ts';
+import { askUntil } from '../../by-hand.ts';
+import type { Run, Step } from '../../kind.ts';
+import { activePeer } from '../../leadership.ts';
+import { appliesSnapshot } from '../../snapshot/applied.ts';
+import { type Throwaway, type ThrowawayKeys, throwawaySize } from '../../snapshot/throwaway.ts';
+import { FORCE_RESTORE_PATH, uploadSnapshot, wasCutOff } from '../../snapshot/upload.ts';
+import { surveyCluster, surveyPeer } from '../../survey.ts';
+import { chosenPeer, isRestored, recordRestored, type RestorePlan, type RestoreSource } from './plan.ts';
+
+const ASIDE = 'where the old data folders are';
+
+/** How often a snapshot is sent to a peer that took it and then did not apply it. */
+const TRIES = 3;
+
+/** People lay the old data aside and start one peer with none; quorate sees that it is so. */
+export function emptyStep(plan: RestorePlan): Step {
+  return {
+    id: 'empty',
+    title: 'all peers are stopped, their data is set aside, and one starts with an empty data folder',
+    who: 'administrator',
+    done: async (run) => {
+      if (isRestored(run)) return true;
+      return (await whyNotEmpty(run, plan)) === undefined;
+    },
+    async run(run) {
+      const peer = chosenPeer(run, plan);
+      const source = await plan.source(run);
+      if (plan.allowsNewServers && (await whyNotEmpty(run, plan)) === undefined) return recordEmpty(run, peer);
+      if (!run.events.some((one) => one.event === 'people' && Object.hasOwn(one.fields, ASIDE))) {
+        const say =
+          'Stop the servers of ALL peers. Move each data folder aside, and delete none of them: they are the only ' +
+          'copy of what was written since the snapshot.';
+        await haveDone(run, say, { fields: [ASIDE], task: { action: 'set-data-aside' } });
+      }
+      await askUntil(run, {
+        say:
+          `Start the server of ${peer.name}, and no other, with a new empty data folder. In the listener of its ` +
+          `configuration, set http_read_timeout = "1h": by default, an upload of more than 30 s is cut off, and the ` +
+          `snapshot has ${sizeOf(source)}.`,
+        task: { action: 'start-empty', peer: peer.name },
+        why: () => whyNotEmpty(run, plan),
+      });
+      await recordEmpty(run, peer);
+    },
+  };
+}
+
+function recordEmpty(run: Run, { name }: Peer): Promise<void> {
+  const finding = `${name} is not initialised; no other peer answers with data`;
+  return run.record({ event: 'check', code: 'empty', ok: true, finding });
+}
+
+function sizeOf({ size }: RestoreSource): string {
+  return size < 1e6 ? 'less than 1 MB' : `${Math.round(size / 1e6)} MB`;
+}
+
+/** What is still in the way of an empty cluster of one peer. */
+async function whyNotEmpty(run: Run, plan: RestorePlan): Promise<string | undefined> {
+  const peer = chosenPeer(run, plan);
+  const { opensItself } = await plan.source(run);
+  const harmless = plan.allowsNewServers ? ['unreachable', 'uninitialised'] : ['unreachable'];
+  const surveys = await surveyCluster(run, 5000);
+  const others = surveys.filter((one) => one.peer !== peer && !harmless.includes(one.state));
+  if (others.length > 0) return `${others.map((one) => one.peer.name).join(', ')} still answers`;
+  const own = surveys.find((one) => one.peer === peer);
+  if (own?.state === 'uninitialised') {
+    const wanted = opensItself ? 'one that opens it' : 'shamir';
+    return (own.seal?.type !== 'shamir') === opensItself
+      ? undefined
+      : `${peer.name} has another seal than the snapshot's (${wanted})`;
+  }
+  return own?.state === 'unreachable'
+    ? `${peer.name} does not answer`
+    : `${peer.name} is initialised (${own?.state ?? 'unknown'}): its data folder was not empty`;
+}
+
+/** A cluster that lives for some seconds, so that it can be told to become the old one. */
+export function initialiseStep(plan: RestorePlan, throwaway: Throwaway, check?: (run: Run) => Promise<void>): Step {
+  return {
+    id: 'initialise',
+    title: 'the empty peer is initialised with a share that nobody sees and that opens nothing afterwards',
+    who: 'administrator',
+    done: isRestored,
+    async run(run) {
+      const peer = chosenPeer(run, plan);
+      const { opensItself, quorum } = await plan.source(run);
+      await check?.(run);
+      const size = throwawaySize(quorum);
+      await throwaway.initialise(run, peer, { size, opensItself });
+      const facts = { status: 200, shares: size };
+      await run.record({ event: 'request', peer: peer.name, request: 'PUT sys/init', expected: facts, actual: facts });
+    },
+  };
+}
+
+/** The snapshot replaces everything that the peer holds, its seal too. */
+export function restoreStep(plan: RestorePlan, throwaway: Throwaway): Step {
+  return {
+    id: 'restore',
+    title: 'the snapshot is forced into the peer; data, tokens and the old shares come back',
+    who: 'administrator',
+    done: isRestored,
+    async run(run) {
+      const { held } = throwaway;
+      if (held === undefined) throw new QuorateError('bug', 'a snapshot without a peer to restore it into');
+      try {
+        const peer = chosenPeer(run, plan);
+        const source = await plan.source(run);
+        for (let tries = 1; ; tries += 1) {
+          await send(run, peer, source, held);
+          const title = `waiting until ${peer.name} has applied the snapshot: do not restart it yet`;
+          if (await run.people.progress(title, () => appliesSnapshot(run, peer, held))) break;
+          const finding = `${peer.name} took the snapshot, and did not apply it: it was restarted too early, or its log says why`;
+          await note(run, finding);
+          if (tries === TRIES) {
+            throw new QuorateError('not-ready', `${peer.name} has not applied the snapshot`, {
+              hint: `See its log: is its disk full? Then resume, which begins again with an empty data folder.`,
+            });
+          }
+          await activePeer({ cluster: { name: run.cluster.name, peers: [peer] }, signal: run.signal });
+        }
+        await recordRestored(run, true, `${peer.name} has applied the snapshot of ${source.taken}`);
+      } finally {
+        throwaway.close();
+      }
+    },
+  };
+}
+
+async function send(run: Run, peer: Peer, source: RestoreSource, { session }: ThrowawayKeys): Promise<void> {
+  const start = Date.now();
+  await run.people.progress(`sending the snapshot to ${peer.name}`, () =>
+    uploadSnapshot(run, session, FORCE_RESTORE_PATH, source).catch(async (error: unknown) => {
+      throw await notTaken(run, peer, error, Date.now() - start);
+    }),
+  );
+  const { digest, size } = source;
+  const request = `POST ${FORCE_RESTORE_PATH}`;
+  await run.record({ event: 'request', peer: peer.name, request, expected: { digest }, actual: { digest, size } });
+}
+
+/** Whatever the server made of it: nothing that anybody needs is on that peer. */
+async function notTaken(run: Run, peer: Peer, error: unknown, lasted: number): Promise<unknown> {
+  if (!isQuorateError(error) || ['cancelled', 'bug', 'record-invalid'].includes(error.code)) return error;
+  const { state } = await surveyPeer(peer, { signal: run.signal });
+  const again = `resume the ceremony, which begins again with an empty data folder on ${peer.name}.`;
+  return new QuorateError(error.code, `${error.message}; the peer is ${state}`.slice(0, 390), {
+    hint: wasCutOff(error, lasted)
+      ? `Its listener ends a request after http_read_timeout, 30s by default, and the upload took longer. Set http_read_timeout = "1h" in the listener of ${peer.name}, and ${again}`
+      : `Nothing is lost: ${again}`,
+  });
+}

@@ -1,0 +1,62 @@
+import { QuorateError } from '../../../core/errors.ts';
+import type { Peer } from '../../../vault/peer.ts';
+import type { Run } from '../../kind.ts';
+import type { HeldShares } from '../../quorum/held-shares.ts';
+import { presentShares, type ShareSet } from '../../quorum/share-set.ts';
+import { checksOf } from '../../record/events.ts';
+import type { Roster } from '../../roster/schema.ts';
+import type { Quorum } from '../../snapshot/inspect.ts';
+
+/** The snapshot that a restore brings back. */
+export interface RestoreSource {
+  readonly path: string;
+  /** `sha256:` and hexadecimal. */
+  readonly digest: string;
+  /** In bytes. */
+  readonly size: number;
+  /** RFC 3339. */
+  readonly taken: string;
+  readonly clusterId: string | undefined;
+  /** It has an auto-unseal seal. */
+  readonly opensItself: boolean;
+  /** Of its shares. Undefined only with auto-unseal. */
+  readonly quorum: Quorum | undefined;
+  /** Of its shares, where one is known. It becomes the cluster's roster. */
+  readonly roster: Roster | undefined;
+}
+
+/** How the kinds `restore-snapshot` and `recover` use the steps that they have in common. */
+export interface RestorePlan {
+  /** The peer that starts empty; the cluster's first one by default. */
+  readonly peer: string | undefined;
+  readonly restartCommand?: string | undefined;
+  /** Whether the servers may be new ones, which run without data and have none to set aside. */
+  readonly allowsNewServers: boolean;
+  /** What people call the snapshot's shares. */
+  readonly sharesName: string;
+  /** Keeps the shares for the peers that are unsealed later. */
+  readonly held?: HeldShares;
+  source(run: Run): Promise<RestoreSource>;
+}
+
+const RESTORED = 'restored';
+
+export const sharesOf = ({ sharesName }: RestorePlan, { roster }: RestoreSource): ShareSet =>
+  presentShares(roster === undefined ? {} : { roster }, sharesName);
+
+/** Returns the peer that starts empty. @throws QuorateError `usage` when the cluster has no such peer. */
+export function chosenPeer(run: Pick<Run, 'cluster'>, plan: Pick<RestorePlan, 'peer'>): Peer {
+  const { peers, name } = run.cluster;
+  const peer = plan.peer === undefined ? peers[0] : peers.find((one) => one.name === plan.peer);
+  if (peer !== undefined) return peer;
+  throw new QuorateError('usage', `${name} has no peer of that name`, {
+    hint: `Peers: ${peers.map((one) => one.name).join(', ')}.`,
+  });
+}
+
+/** Whether the record says that the snapshot was applied. */
+export const isRestored = (run: Pick<Run, 'events'>): boolean => checksOf(run.events, RESTORED).at(-1)?.ok === true;
+
+/** @param ok false where the peer turned out to have been restarted too early, so that the restore begins again. */
+export const recordRestored = (run: Run, ok: boolean, finding: string): Promise<void> =>
+  run.record({ event: 'check', code: RESTORED, ok, finding });

@@ -1,0 +1,154 @@
+import { resolve } from 'node:path';
+import * as v from 'valibot';
+import { parseHcl } from '../../core/documents/hcl.ts';
+import { QuorateError } from '../../core/errors.ts';
+import { readText } from '../../core/files/files.ts';
+import { counted } from '../../core/layout.ts';
+import { failed, type Finding, isAccepted, passed } from '../findings.ts';
+import type { Kind, PreflightRun, Run } from '../kind.ts';
+import { HeldShares } from '../quorum/held-shares.ts';
+import { presentShares } from '../quorum/share-set.ts';
+import { checksOf } from '../record/events.ts';
+import { COMMON, filePath, participantFaults } from '../script.ts';
+import { chooseSnapshot, describeChoice, recordChoice, resumeChoice, SNAPSHOT_ENTRIES } from '../snapshot/choice.ts';
+import type { SnapshotFile } from '../snapshot/load.ts';
+import { type ReadBack, readEveryEntry } from '../snapshot/read-back.ts';
+import { checkTemporaryServer, withOpenSnapshot } from '../snapshot/recovery-mode.ts';
+
+const verifySnapshotScript = v.strictObject({
+  'ceremony': v.literal('verify-snapshot'),
+  ...COMMON,
+  ...SNAPSHOT_ENTRIES,
+  /** Default: the server that wrote the snapshot. */
+  'server': v.optional(v.picklist(['openbao', 'vault'])),
+  /** For auto-unseal: a file with the seal's stanzas, and the names of the variables that the seal reads. */
+  'seal-config': v.optional(filePath),
+  'seal-env': v.optional(v.array(v.pipe(v.string(), v.regex(/^[A-Za-z_]\w{0,99}$/, "a variable's name, without its value")))),
+});
+
+type VerifySnapshotScript = v.InferOutput<typeof verifySnapshotScript>;
+
+const READABLE = 'snapshot-readable';
+const SEALED_NAMESPACES = 'sealed-namespaces';
+/** Any other setting could point the temporary server at production's storage, listeners or audit log. */
+const SEAL_SETTINGS = /^(?:seal|plugin|plugin_\w+)$/;
+
+/** Proves that a snapshot opens with its shares and that its data decrypts. It never contacts the cluster. */
+export const verifySnapshot: Kind<VerifySnapshotScript> = {
+  name: 'verify-snapshot',
+  schema: verifySnapshotScript,
+  faults: (script) => [
+    ...participantFaults(script),
+    ...(script.namespace === undefined ? [] : ['namespace: a snapshot is of the cluster with all of its namespaces']),
+  ],
+
+  async preflight(script, run) {
+    const choice = await chooseSnapshot(run, script);
+    const { snapshot } = choice;
+    await assertSealConfig(run, script, snapshot);
+    return [
+      passed('snapshot', describeChoice(choice)),
+      await checkTemporaryServer(run, script.server ?? snapshot.flavour),
+      ...checkNamespaces(snapshot),
+    ];
+  },
+
+  steps: (script) => [
+    {
+      id: 'check',
+      title: "the snapshot's checksums are verified, and its hash is recorded",
+      who: 'administrator',
+      done: () => false,
+      run: async (run) => recordChoice(run, await chooseSnapshot(run, script)),
+    },
+    {
+      id: 'open',
+      title: 'a temporary server in recovery mode opens the snapshot with its shares, and decrypts every entry',
+      who: 'custodians',
+      done: (run) => {
+        const latest = checksOf(run.events, 'snapshot').at(-1)?.facts?.['digest'];
+        return checksOf(run.events, READABLE).some(({ ok, facts }) => ok && facts?.['digest'] === latest);
+      },
+      run: (run) => openAndRead(run, script),
+    },
+  ],
+};
+
+function checkNamespaces({ sealableNamespaces: count }: SnapshotFile): readonly Finding[] {
+  if (count === 0) return [];
+  return [
+    failed(
+      SEALED_NAMESPACES,
+      `${counted(count, 'namespace has its', 'namespaces have their')} own seal, which recovery mode cannot open`,
+      `To verify the rest, add --accept ${SEALED_NAMESPACES} --reason TEXT.`,
+    ),
+  ];
+}
+
+/** @throws QuorateError `usage`, `document-invalid`. No finding, because none of these may be accepted. */
+async function assertSealConfig(
+  { scriptFolder }: Pick<PreflightRun, 'scriptFolder'>,
+  { 'seal-config': file }: VerifySnapshotScript,
+  { seal }: SnapshotFile,
+): Promise<void> {
+  if (seal === 'shamir') {
+    if (file !== undefined) throw new QuorateError('usage', 'the snapshot has a Shamir seal: omit --seal-config');
+    return;
+  }
+  if (file === undefined) {
+    throw new QuorateError('usage', `the snapshot has an auto-unseal seal (${seal}), and cannot be opened without it`, {
+      hint: "Copy the seal stanza from a server's configuration into a file, and name that with --seal-config FILE.",
+    });
+  }
+  const path = resolve(scriptFolder, file);
+  const { entries } = parseHcl(await readText(path, undefined, { exactly: true }), path);
+  const others = entries.filter(({ keys: [key = ''] }) => !SEAL_SETTINGS.test(key));
+  if (others.length === 0 && entries.some(({ keys }) => keys[0] === 'seal')) return;
+  throw new QuorateError('document-invalid', `${path} must hold a seal stanza, and nothing but the seal's settings`, {
+    faults: others.map(({ line }) => ({ message: 'not a setting of the seal', ...(line === undefined ? {} : { line }) })),
+    hint: 'Keep seal, plugin and plugin_directory. With the rest, the temporary server would use the real storage.',
+  });
+}
+
+async function openAndRead(run: Run, script: VerifySnapshotScript): Promise<void> {
+  const { snapshot, roster } = await resumeChoice(run, script);
+  await assertSealConfig(run, script, snapshot);
+  const { 'seal-config': file, 'seal-env': variables = [] } = script;
+  const held = new HeldShares();
+  const request = {
+    snapshot,
+    flavour: script.server ?? snapshot.flavour,
+    seal: file === undefined ? undefined : { configFile: resolve(run.scriptFolder, file), variables },
+    set: presentShares(roster === undefined ? {} : { roster }, "the snapshot's shares"),
+    held,
+  };
+  try {
+    const result = await withOpenSnapshot(run, request, (session) => {
+      held.wipe();
+      return run.people.progress('decrypting every entry', (update) =>
+        readEveryEntry(session, snapshot.path, run.signal, (done) => {
+          if (done % 1000 === 0) update(`decrypting every entry: ${done} of ${snapshot.entries}`);
+        }),
+      );
+    });
+    await recordResult(run, snapshot, result);
+  } finally {
+    held.wipe();
+  }
+}
+
+async function recordResult(run: Run, { digest, entries }: SnapshotFile, result: ReadBack): Promise<void> {
+  const { failures, ...counts } = result;
+  const unread = counts.failed + (isAccepted(run, SEALED_NAMESPACES) ? 0 : counts.sealed);
+  const ok = unread === 0 && counts.decrypted > 0;
+  const sealed = counts.sealed === 0 ? '' : `; ${counts.sealed} in sealed namespaces were NOT read`;
+  const finding = ok
+    ? `${counts.decrypted} entries were decrypted; ${counts.internal} are the server's own keys and locks${sealed}`
+    : `${unread} of the snapshot's ${entries} entries cannot be read`;
+  await run.record({ event: 'check', code: READABLE, ok, finding, facts: { digest, ...counts } });
+  if (ok) return run.people.say(`  ${finding}`);
+  throw new QuorateError('snapshot-invalid', finding, {
+    faults: failures.map((message) => ({ message })),
+    hint: 'The checksums match, so the cluster had these entries when the snapshot was taken. Verify an older snapshot too.',
+  });
+}

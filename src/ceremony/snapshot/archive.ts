@@ -1,0 +1,81 @@
+import { createHash, type Hash } from 'node:crypto';
+import * as v from 'valibot';
+import { isQuorateError, QuorateError } from '../../core/errors.ts';
+import { MalformedMessage } from '../../core/protobuf.ts';
+import { readSnapshot } from '../../vault/raft-snapshot.ts';
+import { EntrySplitter, type StorageEntry } from './entries.ts';
+
+const STATE = 'state.bin';
+const META = 'meta.json';
+const CHECKSUMS = 'SHA256SUMS';
+const MAX_SMALL_FILE_BYTES = 1 << 20;
+
+const metaSchema = v.object({
+  Index: v.number(),
+  Configuration: v.object({ Servers: v.nullish(v.array(v.object({ Address: v.string() })), []) }),
+});
+
+/** What the files around a snapshot's storage entries say. */
+export interface ArchiveFacts {
+  /** RFC 3339, by the server's clock. */
+  readonly taken: string;
+  readonly raftIndex: number;
+  /** The `host:port` of each Raft member's cluster listener. */
+  readonly raftAddresses: readonly string[];
+}
+
+/** The error for a file that no server would restore. */
+export function invalidSnapshot(name: string, why: string): QuorateError {
+  return new QuorateError('snapshot-invalid', `${name} ${why}`, {
+    hint: 'Use another copy of the snapshot. It must be the file as the server sent it: not unpacked, and not encrypted again.',
+  });
+}
+
+/**
+ * Yields the storage entries of a snapshot, one at a time, and verifies the archive's checksums at the end.
+ * @param name for messages.
+ * @throws QuorateError `snapshot-invalid`; whatever `compressed` throws.
+ */
+export async function* readArchive(
+  compressed: AsyncIterable<Uint8Array>,
+  name: string,
+): AsyncGenerator<StorageEntry, ArchiveFacts> {
+  const hashes: Readonly<Record<string, Hash>> = { [META]: createHash('sha256'), [STATE]: createHash('sha256') };
+  const texts = { [META]: '', [CHECKSUMS]: '' };
+  const splitter = new EntrySplitter();
+  let modifiedAt = 0;
+  let readError: unknown;
+  const source = async function* (): AsyncGenerator<Uint8Array> {
+    try {
+      yield* compressed;
+    } catch (error) {
+      readError = error;
+      throw error;
+    }
+  };
+  try {
+    for await (const { file, bytes, modified } of readSnapshot(source())) {
+      if (file === META || file === STATE) hashes[file]?.update(bytes);
+      if (file === STATE) yield* splitter.push(bytes);
+      if (file !== META && file !== CHECKSUMS) continue;
+      texts[file] += Buffer.from(bytes).toString('latin1');
+      if (texts[file].length > MAX_SMALL_FILE_BYTES) throw new MalformedMessage();
+      if (file === META) modifiedAt = modified;
+    }
+  } catch (error) {
+    if (error === readError || !(error instanceof MalformedMessage || isQuorateError(error, 'file-invalid'))) throw error;
+    throw invalidSnapshot(name, 'is damaged or cut off, or is not a Raft snapshot');
+  }
+  const listed = texts[CHECKSUMS].split('\n');
+  for (const [file, hash] of Object.entries(hashes)) {
+    if (listed.includes(`${hash.digest('hex')}  ${file}`)) continue;
+    throw invalidSnapshot(name, `is damaged: its ${file} does not match its checksum`);
+  }
+  const meta = v.safeParse(v.pipe(v.string(), v.parseJson(), metaSchema), texts[META]);
+  if (!meta.success || !splitter.isComplete) throw invalidSnapshot(name, 'is not in the format of a Raft snapshot');
+  return {
+    taken: new Date(modifiedAt).toISOString(),
+    raftIndex: meta.output.Index,
+    raftAddresses: meta.output.Configuration.Servers.map(({ Address }) => Address),
+  };
+}

@@ -1,0 +1,105 @@
+import { basename, resolve } from 'node:path';
+import * as v from 'valibot';
+import { QuorateError } from '../../core/errors.ts';
+import { minuteOf } from '../../core/layout.ts';
+import type { PreflightRun, Run } from '../kind.ts';
+import { checksOf } from '../record/events.ts';
+import { loadRoster } from '../roster/roster.ts';
+import type { Roster } from '../roster/schema.ts';
+import { filePath } from '../script.ts';
+import { findRoster } from './generation.ts';
+import { describeQuorum, type SnapshotFacts } from './inspect.ts';
+import { loadSnapshot, type SnapshotFile } from './load.ts';
+
+/** The entries by which a script names a snapshot and its shares. */
+export const SNAPSHOT_ENTRIES = {
+  file: filePath,
+  /** Either of these, where the snapshot has no manifest and several generations fit. */
+  generation: v.optional(v.pipe(v.number(), v.integer(), v.minValue(1))),
+  roster: v.optional(filePath),
+} as const;
+
+type SnapshotScript = v.InferOutput<v.ObjectSchema<typeof SNAPSHOT_ENTRIES, undefined>>;
+type Reader = Pick<PreflightRun, 'scriptFolder' | 'roster' | 'cluster'>;
+
+export interface ChosenSnapshot {
+  readonly snapshot: SnapshotFile;
+  /** Of the shares that belong to it; undefined where no roster is kept. */
+  readonly roster: Roster | undefined;
+}
+
+const SNAPSHOT = 'snapshot';
+
+/** A large file is read once in a session, although the preflight and several steps need it. */
+const loaded = new WeakMap<SnapshotScript, SnapshotFile>();
+
+/**
+ * Reads the script's snapshot, and finds its roster.
+ * @param live the running cluster's own state, for a restore in place.
+ * @throws QuorateError `cluster-mismatch` for another cluster's snapshot; as `loadSnapshot` and `findRoster`.
+ */
+export async function chooseSnapshot(
+  run: Reader,
+  script: SnapshotScript,
+  live?: SnapshotFacts,
+): Promise<ChosenSnapshot> {
+  const snapshot = loaded.get(script) ?? (await loadSnapshot(resolve(run.scriptFolder, script.file)));
+  loaded.set(script, snapshot);
+  const { manifest, lineage, keyId } = snapshot;
+  const named = script.roster === undefined ? undefined : await loadRoster(resolve(run.scriptFolder, script.roster));
+  const ids = [manifest?.['cluster-id'], named?.['cluster-id'], run.roster?.['cluster-id']];
+  const isForeign =
+    new Set(ids.filter((id) => id !== undefined)).size > 1 ||
+    (live !== undefined && !live.lineage.some((one) => lineage.includes(one)));
+  if (isForeign) {
+    const origin = manifest === undefined ? '' : ` Its manifest names ${manifest.cluster}, id ${manifest['cluster-id'] ?? 'unknown'}.`;
+    throw new QuorateError('cluster-mismatch', `${snapshot.path} is a snapshot of another cluster than ${run.cluster.name}`, {
+      hint: `Nothing was changed.${origin} Choose the cluster with --cluster. To replace a cluster by another, empty its peers and move its roster away first.`,
+    });
+  }
+  const roster = findRoster(snapshot, {
+    named,
+    generation: script.generation,
+    hasCurrentKeys: live?.keyId === keyId,
+    fromManifest: manifest?.['roster-in-doubt'] === true ? undefined : manifest?.roster,
+    current: run.roster,
+  });
+  // New machines may have another name in quorate.yaml.
+  return { snapshot, roster: roster && { ...roster, cluster: run.cluster.name } };
+}
+
+export function describeChoice({ snapshot, roster }: ChosenSnapshot): string {
+  const { path, taken, entries, seal, quorum } = snapshot;
+  const shares = `${describeQuorum(quorum)} ${seal === 'shamir' ? 'unseal' : 'recovery'} shares`;
+  const generation = roster === undefined ? 'no roster' : `generation ${roster.generation}`;
+  return `${basename(path).slice(0, 200)} is whole: ${entries} entries of ${minuteOf(taken)} UTC; ${shares}, ${generation}`;
+}
+
+/** Binds the ceremony to this file and generation. */
+export async function recordChoice(run: Run, choice: ChosenSnapshot, more: Readonly<Record<string, boolean>> = {}): Promise<void> {
+  const { digest, size, taken, raftIndex } = choice.snapshot;
+  const finding = describeChoice(choice);
+  const generation = choice.roster?.generation ?? null;
+  const facts = { digest, size, taken, 'raft index': raftIndex, generation, ...more };
+  await run.record({ event: 'check', code: SNAPSHOT, ok: true, finding, facts });
+  run.people.say(`  ${finding}`);
+}
+
+/** Returns the facts that `recordChoice` has recorded last. */
+export const recordedChoice = ({ events }: Pick<Run, 'events'>): Readonly<Record<string, unknown>> | undefined =>
+  checksOf(events, SNAPSHOT).findLast(({ facts }) => facts !== undefined)?.facts;
+
+/** Returns the choice that `recordChoice` has recorded. @throws QuorateError `record-invalid` if the file is another. */
+export async function resumeChoice(run: Run, script: SnapshotScript): Promise<ChosenSnapshot> {
+  const { digest, generation } = recordedChoice(run) ?? {};
+  const snapshot = loaded.get(script) ?? (await loadSnapshot(resolve(run.scriptFolder, script.file)));
+  if (snapshot.digest !== digest) {
+    throw new QuorateError('record-invalid', `${snapshot.path} is not the snapshot that this ceremony began with`, {
+      hint: 'Put that file back, and resume the ceremony.',
+    });
+  }
+  loaded.set(script, snapshot);
+  const fixed = { ...script, generation: typeof generation === 'number' ? generation : undefined };
+  loaded.set(fixed, snapshot);
+  return chooseSnapshot(run, fixed);
+}

@@ -1,0 +1,74 @@
+import { PassThrough } from 'node:stream';
+import { isQuorateError, QuorateError } from '../../core/errors.ts';
+import { fileError } from '../../core/files/file-faults.ts';
+import { fillExclusive } from '../../core/files/files.ts';
+import type { Session } from '../../vault/peer.ts';
+import { MEND_SEAL, trySealEncryption } from '../rotation/seal-encrypts.ts';
+import { inspectSnapshot, readChunks, type SnapshotFacts } from './inspect.ts';
+
+export const SNAPSHOT_PATH = 'sys/storage/raft/snapshot';
+
+/**
+ * Streams a snapshot into a new file, and has `check` read the file back. The file is removed if either fails.
+ * @throws QuorateError `file-exists`, `file-invalid` (a full disk too), `denied`; as `explainCutOff`; as a lost server.
+ */
+export function downloadSnapshot<T>(
+  session: Session,
+  path: string,
+  check: (chunks: AsyncIterable<Uint8Array>) => Promise<T>,
+  signal?: AbortSignal,
+): Promise<{ readonly sha256: string; readonly size: number; readonly checked: T }> {
+  return fillExclusive(path, async (handle) => {
+    const sink = async (chunk: Uint8Array): Promise<void> => {
+      await handle.writeFile(chunk).catch((error: unknown) => {
+        throw fileError(path, error);
+      });
+    };
+    const received = await session.inNamespace('').download(SNAPSHOT_PATH, sink, { signal });
+    const checked = await check(readChunks(path)).catch((error: unknown) => explainCutOff(session, error));
+    return { ...received, checked };
+  });
+}
+
+/** Inspects the cluster's current state by a snapshot that is stored nowhere. @throws as `downloadSnapshot`. */
+export async function inspectLiveSnapshot(session: Session, signal: AbortSignal): Promise<SnapshotFacts> {
+  const pipe = new PassThrough();
+  const sink = (chunk: Uint8Array): Promise<void> =>
+    new Promise((resolve) => {
+      // A reader that fails destroys the pipe, and its error is the one to report.
+      const done = (): void => {
+        pipe.off('close', done);
+        resolve();
+      };
+      pipe.once('close', done).write(Buffer.from(chunk), done);
+    });
+  const [received, inspected] = await Promise.allSettled([
+    session
+      .inNamespace('')
+      .download(SNAPSHOT_PATH, sink, { signal })
+      .finally(() => pipe.end()),
+    inspectSnapshot(pipe, 'the snapshot'),
+  ]);
+  if (received.status === 'rejected') throw received.reason;
+  return inspected.status === 'fulfilled' ? inspected.value : explainCutOff(session, inspected.reason);
+}
+
+/**
+ * A server whose seal does not encrypt the checksums cuts the snapshot off, with status 200 (OpenBao 2.7.2).
+ * @throws QuorateError `preflight-failed` if that is why the snapshot is not whole, otherwise `server-response`.
+ */
+async function explainCutOff(session: Session, error: unknown): Promise<never> {
+  if (!isQuorateError(error, 'file-invalid') && !isQuorateError(error, 'snapshot-invalid')) throw error;
+  const { name } = session.peer;
+  const trial = await trySealEncryption(session);
+  if (trial.result !== 'fails') {
+    throw new QuorateError('server-response', `${name} sent a snapshot that is not whole`, {
+      hint: `The log of ${name} may say why. Then try again.`,
+    });
+  }
+  throw new QuorateError(
+    'preflight-failed',
+    `${name} sends no whole snapshot, as its seal does not encrypt: ${trial.why}`,
+    { hint: MEND_SEAL },
+  );
+}

@@ -1,0 +1,54 @@
+import { bytesOf, fieldsOf, MalformedMessage } from '../../core/protobuf.ts';
+
+/** One entry of a server's storage. The value is encrypted, except for a few entries below `core/`. */
+export interface StorageEntry {
+  readonly key: string;
+  readonly value: Uint8Array;
+}
+
+/** Far above Raft's `max_entry_size`, which is 1 MiB by default. It bounds the memory that a damaged length can claim. */
+export const MAX_ENTRY_BYTES = 256 << 20;
+const MAX_LENGTH_BYTES = 5;
+const UTF8 = new TextDecoder();
+
+/** Splits the `state.bin` of a Raft snapshot: protobuf messages {1: key, 2: value}, each after its length as a varint. */
+export class EntrySplitter {
+  #parts: Uint8Array[] = [];
+  /** The current message's length, and how much of it has been read. */
+  #length = 0;
+  #lengthBytes = 0;
+  #missing = 0;
+
+  /** Whether the bytes so far end with a whole entry. */
+  get isComplete(): boolean {
+    return this.#lengthBytes === 0;
+  }
+
+  /** Yields the entries that `chunk` completes. @throws MalformedMessage */
+  *push(chunk: Uint8Array): Generator<StorageEntry> {
+    for (let at = 0; at < chunk.length; ) {
+      if (this.#missing === 0) {
+        this.#readLength(chunk[at] ?? 0);
+        at += 1;
+        continue;
+      }
+      const part = chunk.subarray(at, at + this.#missing);
+      this.#parts.push(part);
+      this.#missing -= part.length;
+      at += part.length;
+      if (this.#missing > 0) continue;
+      const fields = fieldsOf(this.#parts.length === 1 ? part : Buffer.concat(this.#parts));
+      [this.#parts, this.#length, this.#lengthBytes] = [[], 0, 0];
+      yield { key: UTF8.decode(bytesOf(fields, 1)), value: bytesOf(fields, 2) };
+    }
+  }
+
+  #readLength(byte: number): void {
+    this.#length += (byte & 0x7f) * 0x80 ** this.#lengthBytes;
+    this.#lengthBytes += 1;
+    if (this.#length > MAX_ENTRY_BYTES || this.#lengthBytes > MAX_LENGTH_BYTES) throw new MalformedMessage();
+    if (byte >= 0x80) return;
+    if (this.#length === 0) throw new MalformedMessage();
+    this.#missing = this.#length;
+  }
+}

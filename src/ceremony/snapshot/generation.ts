@@ -1,0 +1,103 @@
+import { QuorateError } from '../../core/errors.ts';
+import { type Roster, shareCount } from '../roster/schema.ts';
+import { describeQuorum, isSameQuorum, type SnapshotFacts } from './inspect.ts';
+
+/* Finds out which generation of shares belongs to a snapshot. A rotation replaces the shares, but not in old snapshots. */
+
+type Keys = Pick<SnapshotFacts, 'seal' | 'quorum'>;
+
+const kindOfShares = ({ seal }: Keys): Roster['seal'] => (seal === 'shamir' ? 'shamir' : 'recovery');
+
+export const fitsSnapshot = (roster: Roster, keys: Keys): boolean =>
+  roster.seal === kindOfShares(keys) &&
+  isSameQuorum({ shares: shareCount(roster), threshold: roster.threshold }, keys.quorum);
+
+/** What is known about a snapshot's shares, the most reliable source first. */
+export interface GenerationClues {
+  /** The roster or the generation that the user named. */
+  readonly named?: Roster | undefined;
+  readonly generation?: number | undefined;
+  /** The snapshot has the keys that the running cluster has. */
+  readonly hasCurrentKeys?: boolean | undefined;
+  readonly fromManifest?: Roster | undefined;
+  /** The roster that quorate.yaml names. */
+  readonly current: Roster | undefined;
+}
+
+/**
+ * Returns the roster of the snapshot's shares; undefined if no roster is known at all.
+ * @throws QuorateError `roster-invalid` if no generation fits, or several do.
+ */
+export function findRoster(snapshot: Keys & Pick<SnapshotFacts, 'taken'>, clues: GenerationClues): Roster | undefined {
+  const { named, generation, hasCurrentKeys, fromManifest, current } = clues;
+  if (named !== undefined) {
+    if (fitsSnapshot(named, snapshot)) return named;
+    throw noFit(snapshot, 'the roster that was named');
+  }
+  const saved = generation === undefined || generation === fromManifest?.generation ? fromManifest : undefined;
+  if (current === undefined) return saved;
+  const candidates = listGenerations(current, snapshot);
+  const [newest] = candidates;
+  const currentFit = newest?.generation === current.generation ? newest : undefined;
+  if (generation === undefined && hasCurrentKeys === true && currentFit !== undefined) return currentFit;
+  // The current roster has the later proofs of the same shares.
+  if (saved !== undefined) return currentFit !== undefined && sharesAShare(saved, current) ? currentFit : saved;
+  if (generation !== undefined) {
+    const chosen = candidates.find((one) => one.generation === generation);
+    if (chosen !== undefined) return chosen;
+    throw noFit(snapshot, `generation ${generation} of the roster`);
+  }
+  if (newest === undefined) throw noFit(snapshot, 'any generation of the roster');
+  if (candidates.length === 1 || (currentFit !== undefined && wasProvedBefore(current, snapshot.taken))) return newest;
+  const numbers = candidates.map((one) => one.generation).join(', ');
+  throw new QuorateError('roster-invalid', `the snapshot's shares may be of several generations: ${numbers}`, {
+    hint: `Name the generation that was in use on ${snapshot.taken.slice(0, 10)} with --generation N. quorate ceremony records lists the rotations.`,
+  });
+}
+
+/** Lists the generations that have the snapshot's number of shares, the newest first. */
+function listGenerations(current: Roster, keys: Keys): readonly Roster[] {
+  // A seal migration changes the kind of the shares, but not their generation.
+  const same = { ...current, seal: kindOfShares(keys) };
+  const earlier = [...new Set((current.previous ?? []).map(({ generation }) => generation))].toSorted((a, b) => b - a);
+  const rebuilt = earlier.flatMap((generation) => rebuildGeneration(same, generation, keys) ?? []);
+  const complete = rebuilt.filter(({ unlisted }) => unlisted === 0);
+  const exact = [...(fitsSnapshot(same, keys) ? [same] : []), ...complete];
+  // Shares whose holders never enrolled are missing from the roster's history.
+  return exact.length > 0 ? exact : rebuilt;
+}
+
+function rebuildGeneration(current: Roster, generation: number, { quorum }: Keys): Roster | undefined {
+  const previous = current.previous ?? [];
+  const entries = previous.filter((one) => one.generation === generation);
+  if (entries.length > quorum.shares || entries.length < quorum.threshold) return undefined;
+  return {
+    ...current,
+    generation,
+    threshold: quorum.threshold,
+    shares: entries.map(({ holder, x, fingerprint }) => {
+      const ssh = current.shares.find((one) => one.holder === holder)?.ssh;
+      return { holder, x, fingerprint, ssh, status: 'claimed' };
+    }),
+    unlisted: quorum.shares - entries.length,
+    previous: previous.filter((one) => one.generation < generation),
+  };
+}
+
+const sharesAShare = (one: Roster, other: Roster): boolean =>
+  one.shares.some(({ fingerprint }) => other.shares.some((entry) => entry.fingerprint.sha256 === fingerprint.sha256));
+
+/** A rotation proves its new shares shortly before they take effect, and takes a snapshot in between. */
+const ROTATION_MARGIN_MS = 24 * 3_600_000;
+
+const wasProvedBefore = ({ shares }: Roster, taken: string): boolean =>
+  shares.some((one) => Date.parse(one['proved-at'] ?? '') + ROTATION_MARGIN_MS < Date.parse(taken));
+
+function noFit(keys: Keys, what: string): QuorateError {
+  const kind = keys.seal === 'shamir' ? 'unseal' : 'recovery';
+  return new QuorateError(
+    'roster-invalid',
+    `the snapshot has ${describeQuorum(keys.quorum)} ${kind} shares, unlike ${what}`,
+    { hint: "It may be another cluster's snapshot. Otherwise name the roster of its time with --roster FILE." },
+  );
+}

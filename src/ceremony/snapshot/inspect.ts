@@ -1,0 +1,124 @@
+import { createHash } from 'node:crypto';
+import { createReadStream } from 'node:fs';
+import * as v from 'valibot';
+import { fileError } from '../../core/files/file-faults.ts';
+import { compareVersions, type Flavour } from '../../vault/flavour.ts';
+import { type ArchiveFacts, invalidSnapshot, readArchive } from './archive.ts';
+
+/** How many shares exist, and how many of them are needed. */
+export interface Quorum {
+  readonly shares: number;
+  readonly threshold: number;
+}
+
+export const describeQuorum = ({ shares, threshold }: Quorum): string => `${threshold} of ${shares}`;
+
+export const isSameQuorum = (one: Quorum, other: Quorum): boolean =>
+  one.shares === other.shares && one.threshold === other.threshold;
+
+/** What a snapshot tells without any key. */
+export interface SnapshotFacts extends ArchiveFacts {
+  /** `sha256:` and the hash of the whole file. */
+  readonly digest: string;
+  /** In bytes. */
+  readonly size: number;
+  readonly entries: number;
+  /** The server that wrote it, judged by the names of its entries. */
+  readonly flavour: Flavour;
+  /** The latest version that ever ran on the cluster. */
+  readonly version: string | undefined;
+  /** `shamir`, or the type of the auto-unseal seal. */
+  readonly seal: string;
+  /** Of the unseal shares, or with auto-unseal of the recovery shares. Both are 0 where there are none. */
+  readonly quorum: Quorum;
+  /** Equal in two snapshots only if the same shares belong to both. It also changes with a new root key. */
+  readonly keyId: string;
+  /** Two snapshots that have one of these in common are of the same cluster. */
+  readonly lineage: readonly string[];
+  /** OpenBao's namespaces with their own seal, whose entries the cluster's shares do not decrypt. */
+  readonly sealableNamespaces: number;
+}
+
+const SEAL_CONFIG = 'core/seal-config';
+const RECOVERY_CONFIG = 'core/recovery-config';
+/** The root key, encrypted with the key that the unseal shares make up. */
+const STORED_KEYS = 'core/hsm/barrier-unseal-keys';
+const RECOVERY_KEY = 'core/recovery-key';
+/** Written once, at initialisation, so that their ciphertexts outlast restarts, rotations and restores. */
+const WRITTEN_ONCE = ['core/cluster/local/info', 'sys/token/salt', 'core/wrapping/jwtkey'];
+/** Vault calls it `core/master`. */
+const OPENBAO_ROOT_KEY = 'core/root-key';
+const KEPT = new Set([SEAL_CONFIG, RECOVERY_CONFIG, STORED_KEYS, RECOVERY_KEY, OPENBAO_ROOT_KEY, ...WRITTEN_ONCE]);
+
+const count = v.pipe(v.number(), v.integer(), v.minValue(0), v.maxValue(255));
+const sealConfig = v.pipe(
+  v.string(),
+  v.parseJson(),
+  v.object({
+    type: v.optional(v.pipe(v.string(), v.regex(/^[\w-]{0,40}$/)), ''),
+    secret_shares: count,
+    secret_threshold: count,
+  }),
+);
+
+/** Reads a file in chunks. @throws QuorateError `file-missing`, `file-invalid`. */
+export async function* readChunks(path: string): AsyncGenerator<Uint8Array> {
+  try {
+    for await (const chunk of createReadStream(path)) yield chunk as Uint8Array;
+  } catch (error) {
+    throw fileError(path, error);
+  }
+}
+
+/**
+ * Reads a snapshot to its end, in constant memory, and verifies its checksums.
+ * @param name for messages.
+ * @throws QuorateError `snapshot-invalid`; whatever `chunks` throws.
+ */
+export async function inspectSnapshot(chunks: AsyncIterable<Uint8Array>, name: string): Promise<SnapshotFacts> {
+  const hash = createHash('sha256');
+  let size = 0;
+  const hashed = async function* (): AsyncGenerator<Uint8Array> {
+    for await (const chunk of chunks) {
+      hash.update(chunk);
+      size += chunk.length;
+      yield chunk;
+    }
+  };
+  const kept = new Map<string, Buffer>();
+  const counts = { entries: 0, sealableNamespaces: 0 };
+  let version: string | undefined;
+  const archive = readArchive(hashed(), name);
+  let next = await archive.next();
+  for (; next.done !== true; next = await archive.next()) {
+    const { key, value } = next.value;
+    counts.entries += 1;
+    if (KEPT.has(key)) kept.set(key, Buffer.from(value));
+    if (/^namespaces\/[^/]+\/core\/keyring$/.test(key)) counts.sealableNamespaces += 1;
+    const [, release] = /^core\/versions\/(\d{1,4}\.\d{1,4}\.\d{1,4})/.exec(key) ?? [];
+    if (release !== undefined && compareVersions(release, version ?? '') > 0) version = release;
+  }
+  const seal = readSealConfig(kept, SEAL_CONFIG);
+  if (seal === undefined) throw invalidSnapshot(name, 'holds no seal configuration, so no server could unseal it');
+  const isShamir = seal.type === 'shamir' || seal.type === '';
+  const numbers = isShamir ? seal : readSealConfig(kept, RECOVERY_CONFIG);
+  const fingerprint = (key: string): string =>
+    `sha256:${createHash('sha256').update(kept.get(key) ?? '').digest('hex')}`;
+  return {
+    ...next.value,
+    ...counts,
+    digest: `sha256:${hash.digest('hex')}`,
+    size,
+    flavour: kept.has(OPENBAO_ROOT_KEY) ? 'openbao' : 'vault',
+    version,
+    seal: isShamir ? 'shamir' : seal.type,
+    quorum: { shares: numbers?.secret_shares ?? 0, threshold: numbers?.secret_threshold ?? 0 },
+    keyId: fingerprint(isShamir ? STORED_KEYS : RECOVERY_KEY),
+    lineage: WRITTEN_ONCE.filter((key) => kept.has(key)).map(fingerprint),
+  };
+}
+
+function readSealConfig(kept: ReadonlyMap<string, Buffer>, key: string): v.InferOutput<typeof sealConfig> | undefined {
+  const parsed = v.safeParse(sealConfig, kept.get(key)?.toString());
+  return parsed.success ? parsed.output : undefined;
+}

@@ -1,0 +1,78 @@
+import * as v from 'valibot';
+import { parseDocument, renderYaml } from '../../core/documents/document.ts';
+import { ifThere, readText } from '../../core/files/files.ts';
+import type { SealStatus } from '../../vault/peer.ts';
+import type { Cluster } from '../kind.ts';
+import { CLUSTER_NAME, type Roster, rosterSchema } from '../roster/schema.ts';
+import { fitsSnapshot } from './generation.ts';
+import type { SnapshotFacts } from './inspect.ts';
+
+/** A manifest's name is the snapshot's, followed by this. */
+export const MANIFEST_SUFFIX = '.manifest.yaml';
+
+const digest = v.pipe(v.string(), v.regex(/^sha256:[0-9a-f]{64}$/, 'sha256: and 64 hexadecimal digits'));
+const whole = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
+const word = v.pipe(v.string(), v.regex(/^[\w.+-]{0,64}$/));
+
+/** Not strict, so that later versions can add fields. */
+const manifestSchema = v.object({
+  'manifest': v.literal(1),
+  'cluster': v.pipe(v.string(), v.regex(CLUSTER_NAME)),
+  'cluster-id': v.optional(v.pipe(v.string(), v.uuid())),
+  'server': v.picklist(['openbao', 'vault']),
+  'version': word,
+  'taken': v.pipe(v.string(), v.isoTimestamp()),
+  'raft-index': whole,
+  'size': whole,
+  digest,
+  'seal': word,
+  'shares': whole,
+  'threshold': whole,
+  'key-id': digest,
+  /** The peers' API addresses. A restore onto other machines checks that they no longer answer. */
+  'addresses': v.array(v.pipe(v.string(), v.maxLength(400))),
+  /** The roster of the shares that belong to the snapshot. */
+  'roster': v.optional(rosterSchema),
+  /** The cluster's keys changed while the roster did not, so the roster may be from before a rotation. */
+  'roster-in-doubt': v.optional(v.literal(true)),
+});
+
+export type Manifest = v.InferOutput<typeof manifestSchema>;
+
+interface Origin {
+  readonly cluster: Pick<Cluster, 'name' | 'peers'>;
+  /** Of the active node. */
+  readonly seal: SealStatus;
+  readonly roster: Roster | undefined;
+}
+
+/** Describes a snapshot that was just taken. A roster that contradicts the snapshot is left out. */
+export function createManifest(facts: SnapshotFacts, { cluster, seal, roster }: Origin): Manifest {
+  const isOfCluster = [undefined, seal.clusterId ?? roster?.['cluster-id']].includes(roster?.['cluster-id']);
+  return {
+    'manifest': 1,
+    'cluster': cluster.name,
+    'cluster-id': seal.clusterId,
+    'server': seal.flavour,
+    'version': seal.version || (facts.version ?? ''),
+    'taken': facts.taken,
+    'raft-index': facts.raftIndex,
+    'size': facts.size,
+    'digest': facts.digest,
+    'seal': facts.seal,
+    ...facts.quorum,
+    'key-id': facts.keyId,
+    'addresses': cluster.peers.map(({ address }) => address),
+    'roster': roster !== undefined && isOfCluster && fitsSnapshot(roster, facts) ? roster : undefined,
+  };
+}
+
+export const renderManifest = (manifest: Manifest): string =>
+  renderYaml(manifest, { comment: 'Describes the snapshot beside it. Nothing here is secret. Keep both together.' });
+
+/** Returns undefined where the snapshot has no manifest. @throws QuorateError `document-invalid`, `file-invalid`. */
+export async function readManifest(snapshotPath: string): Promise<Manifest | undefined> {
+  const file = `${snapshotPath}${MANIFEST_SUFFIX}`;
+  const text = await ifThere(readText(file));
+  return text === undefined ? undefined : parseDocument(text, manifestSchema, { file });
+}

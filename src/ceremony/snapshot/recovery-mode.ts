@@ -1,0 +1,147 @@
+import { isQuorateError, QuorateError } from '../../core/errors.ts';
+import type { Secret } from '../../core/secret.ts';
+import { FLAVOUR_NAMES, type Flavour } from '../../vault/flavour.ts';
+import type { Peer, Session } from '../../vault/peer.ts';
+import { payloadOf } from '../../vault/responses.ts';
+import { success } from '../../vault/session.ts';
+import { failed, type Finding, passed } from '../findings.ts';
+import type { PreflightRun, Run } from '../kind.ts';
+import { readAnswer, readStatus } from '../quorum/answers.ts';
+import type { HeldShares } from '../quorum/held-shares.ts';
+import type { ShareSet } from '../quorum/share-set.ts';
+import { decodeToken, makeOtp } from '../root-generation/otp.ts';
+import { shareText } from '../share.ts';
+import { shownCustodians } from '../taking-part.ts';
+import { appliesSnapshot } from './applied.ts';
+import type { SnapshotFile } from './load.ts';
+import type { TemporarySeal, TemporaryServer } from './temporary-server.ts';
+import { Throwaway, throwawaySize } from './throwaway.ts';
+import { FORCE_RESTORE_PATH, uploadSnapshot } from './upload.ts';
+
+/*
+ * An ordinary unsealed copy of a cluster revokes production's leases, rotates its database passwords, appends to its
+ * audit log and dials its peers. So the snapshot is loaded under a throwaway Shamir seal, which cannot decrypt it, and
+ * is only ever decrypted in recovery mode, where a server starts no engine, no audit device and no cluster listener.
+ */
+
+const GENERATE = 'sys/generate-recovery-token';
+
+export interface OpenRequest {
+  readonly snapshot: SnapshotFile;
+  readonly flavour: Flavour;
+  readonly seal?: TemporarySeal | undefined;
+  readonly set: ShareSet;
+  /** Takes the shares, which the caller wipes. */
+  readonly held: HeldShares;
+}
+
+/**
+ * Opens a snapshot with its shares on a temporary server, records that, and calls `use` with a recovery token.
+ * @throws QuorateError `shares-wrong`, `program-missing`, `program-failed`; a `SealFailure`.
+ */
+export async function withOpenSnapshot<T>(
+  run: Run,
+  request: OpenRequest,
+  use: (session: Session) => Promise<T>,
+): Promise<T> {
+  const { snapshot, flavour, set, held } = request;
+  if (run.temporaryServers === undefined) throw new QuorateError('bug', 'this run cannot start a server');
+  const server = await run.temporaryServers.start(flavour);
+  try {
+    const { version } = await server.peer.sealStatus({ signal: run.signal });
+    const program = `${FLAVOUR_NAMES[flavour]} ${version}`;
+    await run.people.progress(`loading the snapshot into a temporary ${program}`, async () => {
+      await load(run, server, snapshot);
+      await server.restartInRecoveryMode(request.seal);
+    });
+    await held.collect(run, set, snapshot.quorum.threshold);
+    const token = await generateRecoveryToken(run, server.peer, held);
+    const session = server.peer.session(token);
+    token.wipe();
+    try {
+      await recordOpened(run, request, program);
+      return await use(session);
+    } finally {
+      session.close();
+    }
+  } finally {
+    await server.remove();
+  }
+}
+
+async function load(run: Run, server: TemporaryServer, snapshot: SnapshotFile): Promise<void> {
+  const throwaway = new Throwaway();
+  try {
+    const size = throwawaySize(snapshot.quorum);
+    const held = await throwaway.initialise(run, server.peer, { size, opensItself: false });
+    await uploadSnapshot(run, held.session, FORCE_RESTORE_PATH, snapshot);
+    if (await appliesSnapshot(run, server.peer, held, () => server.assertRunning())) return;
+    throw new QuorateError('program-failed', 'the temporary server did not apply the snapshot', {
+      hint: 'It needs free space of three times the unpacked snapshot in TMPDIR.',
+    });
+  } finally {
+    throwaway.close();
+  }
+}
+
+async function generateRecoveryToken({ signal }: Run, peer: Peer, held: HeldShares): Promise<Secret> {
+  const session = peer.session();
+  const attempt = async (method: 'GET' | 'PUT', body?: unknown): ReturnType<Session['request']> => {
+    const path = `${GENERATE}/attempt`;
+    return success(peer.name, method, path, await session.request(method, path, body, { signal }));
+  };
+  const otp = makeOtp(Number(payloadOf(await attempt('GET'))['otp_length']));
+  try {
+    const { nonce } = readStatus(await attempt('PUT', { otp }));
+    for (const { share } of held.list) {
+      const key = shareText(share);
+      const reply = await session.request('PUT', `${GENERATE}/update`, { key, nonce }, { signal }).finally(() => {
+        key.wipe();
+      });
+      const answer = readAnswer(peer.name, reply);
+      if (answer.kind === 'counted') continue;
+      if (answer.kind === 'complete') return decodeToken(answer.made.encoded ?? '', otp, 'recovery');
+      // Only a failed decryption is the shares' fault. Any later failure is reported in the same words otherwise.
+      const said = reply.errors.join('; ');
+      if (answer.kind === 'wrong set' && !/unable to retrieve stored keys(?!: invalid key)|barrier/.test(said)) {
+        throw new QuorateError('shares-wrong', 'the shares given do not open the snapshot', {
+          hint: 'A snapshot opens only with the shares of its time. Name their generation with --generation N.',
+        });
+      }
+      throw new QuorateError('server-error', `the temporary server cannot open the snapshot: ${said}`.slice(0, 390), {
+        hint: 'Use the server and version that wrote the snapshot (QUORATE_BAO, QUORATE_VAULT), and its seal.',
+      });
+    }
+    throw new QuorateError('server-response', "the temporary server wants more shares than the snapshot's threshold");
+  } finally {
+    otp.wipe();
+    session.close();
+  }
+}
+
+async function recordOpened(run: Run, { set: { roster }, held, snapshot }: OpenRequest, program: string): Promise<void> {
+  const holders = held.list.map(({ admission, share }) => admission.holder ?? `x ${share.x}`);
+  if (roster !== undefined) for (const event of shownCustodians(run.events, roster, holders)) await run.record(event);
+  const finding = `these shares open the snapshot: ${holders.join(', ')}`.slice(0, 390);
+  const facts = { digest: snapshot.digest, server: program, generation: roster?.generation ?? null };
+  await run.record({ event: 'check', code: 'snapshot-opens', ok: true, finding, facts });
+  run.people.say(`  ${finding}`);
+}
+
+/** The code of the finding that this machine can open a snapshot. */
+export const TEMPORARY_SERVER = 'temporary-server';
+
+export async function checkTemporaryServer(run: PreflightRun, flavour: Flavour): Promise<Finding> {
+  if (run.remote !== undefined) {
+    const finding = 'remote custodians cannot reach a temporary server on this machine';
+    return failed(TEMPORARY_SERVER, finding, 'Have a threshold of custodians at this terminal, and omit --remote.');
+  }
+  try {
+    if (run.temporaryServers === undefined) throw new QuorateError('program-missing', 'no server can be started here');
+    await run.temporaryServers.findProgram(flavour);
+    return passed(TEMPORARY_SERVER, `${FLAVOUR_NAMES[flavour]} is installed here, to open the snapshot with`);
+  } catch (error) {
+    if (!isQuorateError(error, 'program-missing')) throw error;
+    return failed(TEMPORARY_SERVER, `the snapshot cannot be opened here: ${error.message}`, error.hint ?? '');
+  }
+}

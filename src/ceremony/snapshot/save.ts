@@ -1,0 +1,137 @@
+import { randomBytes } from 'node:crypto';
+import { readdir, rename, rm, stat } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { assertFault, QuorateError } from '../../core/errors.ts';
+import { fileError } from '../../core/files/file-faults.ts';
+import { createWhole, syncFolder } from '../../core/files/files.ts';
+import { makeFolder } from '../../core/files/make-folder.ts';
+import { retry } from '../../core/retry.ts';
+import type { Run } from '../kind.ts';
+import { activePeer, START_AGAIN, withLogin } from '../leadership.ts';
+import { lastProved } from '../roster/roster.ts';
+import { downloadSnapshot } from './download.ts';
+import { inspectSnapshot } from './inspect.ts';
+import { createManifest, type Manifest, MANIFEST_SUFFIX, readManifest, renderManifest } from './manifest.ts';
+
+const SNAPSHOT_SUFFIX = '.snap';
+const PARTIAL = /^\.quorate-[0-9a-f]{12}\.partial$/;
+/** Twice the time that a download may take, so that a save that is still running keeps its file. */
+const PARTIAL_MAX_AGE_MS = 2 * 3_600_000;
+/** Long enough for an election. */
+const RETRY = { timeoutMs: 30_000, firstDelayMs: 1000, maxDelayMs: 5000 };
+
+type Source = Pick<Run, 'cluster' | 'signal' | 'login' | 'roster'>;
+
+export interface SavedSnapshot {
+  readonly path: string;
+  readonly manifest: Manifest;
+}
+
+/**
+ * Saves a snapshot of the active node, with its manifest, under a new name in `folder`. A file with that name is always
+ * whole: it is downloaded under another name, and read back first.
+ * @throws QuorateError `server-unsupported`, `not-ready`, and as `downloadSnapshot`.
+ */
+export async function saveSnapshot(source: Source, folder: string): Promise<SavedSnapshot> {
+  await makeFolder(folder);
+  await removeStalePartials(folder);
+  const partial = join(folder, `.quorate-${randomBytes(6).toString('hex')}.partial`);
+  const retryError = ({ code }: QuorateError): boolean => code !== 'not-ready' && START_AGAIN.has(code);
+  const described = await retry(() => download(source, partial), { ...RETRY, retryError, signal: source.signal });
+  try {
+    const [previous] = await listSaved(folder, described);
+    const manifest: Manifest = isRosterInDoubt(described, previous?.manifest)
+      ? { ...described, 'roster-in-doubt': true }
+      : described;
+    const path = chooseName(folder, manifest);
+    // The manifest reserves the name. Retention ignores a manifest without its snapshot.
+    await createWhole(`${path}${MANIFEST_SUFFIX}`, renderManifest(manifest));
+    await rename(partial, path).catch((error: unknown) => {
+      throw fileError(path, error);
+    });
+    await syncFolder(folder);
+    return { path, manifest };
+  } finally {
+    await rm(partial, { force: true });
+  }
+}
+
+async function download(source: Source, path: string): Promise<Manifest> {
+  const { cluster, roster, signal } = source;
+  const peer = await activePeer(source);
+  const seal = await peer.sealStatus({ signal });
+  if (seal.storageType !== '' && seal.storageType !== 'raft') {
+    throw new QuorateError('server-unsupported', `${peer.name} stores its data in ${seal.storageType}, not in Raft`, {
+      hint: "Back it up with that storage's own tools.",
+    });
+  }
+  const { checked } = await withLogin(source, peer, (session) =>
+    downloadSnapshot(session, path, (chunks) => inspectSnapshot(chunks, path), signal),
+  );
+  return createManifest(checked, { cluster, seal, roster });
+}
+
+function chooseName(folder: string, { cluster, taken }: Manifest): string {
+  const stem = join(folder, `${cluster}-${taken.replaceAll(/[-:]|\.\d+/g, '')}`);
+  for (let number = 1; ; number += 1) {
+    const path = `${stem}${number === 1 ? '' : `-${number}`}${SNAPSHOT_SUFFIX}`;
+    if (!existsSync(path) && !existsSync(`${path}${MANIFEST_SUFFIX}`)) return path;
+  }
+}
+
+/** A machine that runs the backup often keeps its copy of the roster through a rotation. A drill settles the doubt. */
+function isRosterInDoubt({ roster, 'key-id': keyId }: Manifest, previous: Manifest | undefined): boolean {
+  if (roster === undefined || previous?.roster === undefined) return false;
+  const isUnchanged =
+    previous.roster.generation === roster.generation && lastProved(previous.roster) === lastProved(roster);
+  return isUnchanged && (previous['roster-in-doubt'] === true || previous['key-id'] !== keyId);
+}
+
+/** Lists the snapshots that `saveSnapshot` has put into `folder` for the same cluster as `like`, the newest first. */
+async function listSaved(folder: string, like: Manifest): Promise<readonly SavedSnapshot[]> {
+  const saved: SavedSnapshot[] = [];
+  for (const name of await readdir(folder)) {
+    if (!name.startsWith(like.cluster) || !/^-\d{8}T\d{6}Z(?:-\d+)?\.snap$/.test(name.slice(like.cluster.length))) {
+      continue;
+    }
+    const path = join(folder, name);
+    const manifest = await readManifest(path).catch((error: unknown) => {
+      assertFault(error);
+      return undefined;
+    });
+    // A cluster that was initialised again under its old name must not push the old cluster's snapshots out.
+    if (manifest?.cluster === like.cluster && manifest['cluster-id'] === like['cluster-id']) {
+      saved.push({ path, manifest });
+    }
+  }
+  const order = ({ path }: SavedSnapshot): string => path.slice(0, -SNAPSHOT_SUFFIX.length);
+  return saved.toSorted((one, other) => order(other).localeCompare(order(one), 'en', { numeric: true }));
+}
+
+/**
+ * Deletes the cluster's oldest snapshots in `folder`, so that `keep` remain, among them `latest`. Files that
+ * `saveSnapshot` did not write, or that were renamed, are left alone.
+ * @returns the paths of the deleted snapshots.
+ */
+export async function pruneSnapshots(folder: string, latest: SavedSnapshot, keep: number): Promise<readonly string[]> {
+  const others = (await listSaved(folder, latest.manifest)).filter(({ path }) => path !== latest.path);
+  const expired = others.slice(keep - 1).map(({ path }) => path);
+  for (const path of expired.flatMap((one) => [one, `${one}${MANIFEST_SUFFIX}`])) {
+    await rm(path, { force: true }).catch((error: unknown) => {
+      throw fileError(path, error);
+    });
+  }
+  return expired;
+}
+
+/** Removes what a killed save has left. */
+async function removeStalePartials(folder: string): Promise<void> {
+  const names = await readdir(folder).catch((error: unknown) => {
+    throw fileError(folder, error);
+  });
+  for (const path of names.filter((name) => PARTIAL.test(name)).map((name) => join(folder, name))) {
+    const modified = (await stat(path).catch(() => undefined))?.mtimeMs ?? Infinity;
+    if (Date.now() - modified > PARTIAL_MAX_AGE_MS) await rm(path, { force: true });
+  }
+}

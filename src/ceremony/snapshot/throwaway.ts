@@ -1,0 +1,60 @@
+import { QuorateError } from '../../core/errors.ts';
+import type { Secret } from '../../core/secret.ts';
+import type { Peer, Session } from '../../vault/peer.ts';
+import type { Run } from '../kind.ts';
+import { INIT_TIMEOUT } from '../kinds/init/initialise.ts';
+import { activePeer } from '../leadership.ts';
+import type { Quorum } from './inspect.ts';
+
+/**
+ * Returns the number of throwaway shares, which is also their threshold. It differs from the snapshot's number, because
+ * a sealed peer tells no more about its seal than how many shares it wants.
+ */
+export const throwawaySize = (snapshot: Quorum | undefined): number => (snapshot?.shares === 1 ? 2 : 1);
+
+/** A root session, the unseal shares (none with auto-unseal) and the cluster id. */
+export interface ThrowawayKeys {
+  readonly session: Session;
+  readonly shares: readonly Secret[];
+  readonly clusterId: string;
+}
+
+/**
+ * The keys of a cluster that exists for some seconds, because only an unsealed server restores a snapshot. They live in
+ * memory alone, and open nothing once the snapshot is applied.
+ */
+export class Throwaway {
+  held: ThrowawayKeys | undefined;
+
+  /** Initialises and unseals an empty server, and waits until it is active. @throws QuorateError as `Peer.initialise`. */
+  async initialise(
+    { signal }: Pick<Run, 'signal'>,
+    peer: Peer,
+    { size, opensItself }: { readonly size: number; readonly opensItself: boolean },
+  ): Promise<ThrowawayKeys> {
+    const request = { shares: size, threshold: size, recovery: opensItself };
+    const reply = await peer.initialise(request, { timeout: INIT_TIMEOUT });
+    try {
+      if (reply.shares.length !== size || reply.rootToken.length === 0) {
+        throw new QuorateError('server-response', `${peer.name} answered the init in an unknown shape`, {
+          hint: 'Nothing is lost: resume, and give it an empty data folder again.',
+        });
+      }
+      const shares = opensItself ? [] : reply.shares;
+      for (const share of shares) await peer.unseal(share);
+      await activePeer({ cluster: { name: peer.name, peers: [peer] }, signal });
+      const { clusterId = '' } = await peer.sealStatus({ signal });
+      this.close();
+      this.held = { session: peer.session(reply.rootToken), shares: shares.map((share) => share.clone()), clusterId };
+      return this.held;
+    } finally {
+      for (const secret of [reply.raw, reply.rootToken, ...reply.shares]) secret.wipe();
+    }
+  }
+
+  close(): void {
+    this.held?.session.close();
+    for (const share of this.held?.shares ?? []) share.wipe();
+    this.held = undefined;
+  }
+}

@@ -1,0 +1,81 @@
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { TemporaryServer, TemporaryServers } from '../ceremony/snapshot/temporary-server.ts';
+import { QuorateError } from '../core/errors.ts';
+import { fileError } from '../core/files/file-faults.ts';
+import type { Programs } from '../core/programs/programs.ts';
+import type { Environment } from '../core/programs/run.ts';
+import { connectPeer } from '../vault/connect.ts';
+import type { Flavour } from '../vault/flavour.ts';
+import { startCluster } from './cluster.ts';
+import { describeServerFailure } from './server-process.ts';
+import { Watchdog } from './watchdog.ts';
+
+const NAME = 'the temporary server';
+/** A run of autopilot can deadlock Vault's restore of a snapshot (docs/server-behaviour.md, L13). */
+const WITHOUT_AUTOPILOT = { VAULT_RAFT_AUTOPILOT_DISABLE: 'true' };
+
+interface Surroundings extends Pick<Programs, 'findServer'> {
+  /** The source of the variables that a seal asks for. */
+  readonly env: Environment;
+  readonly signal: AbortSignal;
+}
+
+export function createTemporaryServers(surroundings: Surroundings): TemporaryServers {
+  return { findProgram: surroundings.findServer, start: (flavour) => start(surroundings, flavour) };
+}
+
+async function start({ findServer, env, signal }: Surroundings, flavour: Flavour): Promise<TemporaryServer> {
+  const binary = await findServer(flavour);
+  const parent = env['TMPDIR'] ?? tmpdir();
+  const folder = await mkdtemp(join(parent, 'quorate-snapshot-')).catch((error: unknown) => {
+    throw fileError(parent, error);
+  });
+  // Removes the copy of the data if this process is killed.
+  const janitor = await Watchdog.start();
+  const removeFolder = async (): Promise<void> => {
+    await rm(folder, { recursive: true, force: true });
+    await janitor.release();
+  };
+  try {
+    await janitor.guardHome(folder);
+    const listener = 'http_read_timeout = "1h"';
+    const options = { folder, binary, flavour, peers: 1, audit: false, listener, environment: WITHOUT_AUTOPILOT };
+    const cluster = await startCluster({ ...options, signal });
+    const [server] = cluster.peers;
+    const peer = connectPeer({ name: NAME, address: server?.address ?? '', ca: cluster.caFile });
+    return {
+      peer,
+      async assertRunning() {
+        if (server?.pid === undefined) throw await describeServerFailure(`${NAME} has exited`, server?.logFile ?? '');
+      },
+      async restartInRecoveryMode(seal) {
+        await cluster.kill(0, 'SIGTERM');
+        peer.reconnect();
+        await cluster.start(0, {
+          args: ['-recovery', ...(seal === undefined ? [] : [`-config=${seal.configFile}`])],
+          environment: pickVariables(env, seal?.variables ?? []),
+        });
+      },
+      async remove() {
+        peer.close();
+        await cluster.stop();
+        await removeFolder();
+      },
+    };
+  } catch (error) {
+    await removeFolder();
+    throw error;
+  }
+}
+
+function pickVariables(env: Environment, names: readonly string[]): Readonly<Record<string, string>> {
+  return Object.fromEntries(
+    names.map((name) => {
+      const value = env[name];
+      if (value !== undefined) return [name, value];
+      throw new QuorateError('usage', `the variable ${name}, which is named for the seal, is not set`);
+    }),
+  );
+}
