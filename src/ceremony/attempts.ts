@@ -42,7 +42,14 @@ export async function listAttempts(records: string): Promise<readonly Attempt[]>
 }
 
 /** Kinds that change which shares or seals are valid. Until one of them has ended, its record alone may know which are. */
-const DECIDING = new Set(['init', 'rotate-root-key', 'rotate-recovery-key', 'migrate-seal', 'recover', 'restore-snapshot']);
+const DECIDING = new Set([
+  'init',
+  'rotate-root-key',
+  'rotate-recovery-key',
+  'migrate-seal',
+  'recover',
+  'restore-snapshot',
+]);
 
 /** The last ceremony on a cluster, or a namespace, that decided about its shares, where that waits to be resumed. */
 export async function undecided(

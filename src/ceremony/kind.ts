@@ -74,7 +74,17 @@ export interface Run {
 /** What a preflight looks with. */
 export type PreflightRun = Pick<
   Run,
-  'cluster' | 'policy' | 'tools' | 'signal' | 'login' | 'roster' | 'enter' | 'remote' | 'scriptFolder' | 'walletNode' | 'temporaryServers'
+  | 'cluster'
+  | 'policy'
+  | 'tools'
+  | 'signal'
+  | 'login'
+  | 'roster'
+  | 'enter'
+  | 'remote'
+  | 'scriptFolder'
+  | 'walletNode'
+  | 'temporaryServers'
 >;
 
 /** A numbered step of the printed script. `check` prints the list, `run` executes it, `resume` asks `done`. */

@@ -57,9 +57,12 @@ export async function rehearseCeremony(script: CommonScript, initialised: Initia
   const [first] = stage.holders;
   if (first !== undefined) say(`The encrypted shares of the made-up custodians are in ${dirname(first.shareFile)}`);
   say(`Your script (${script.ceremony}): ${script.title}`);
-  return stage.perform(ceremonyScriptText(script, everybody, { failedRotation, savedSnapshot, trial: keyService?.trial }), {
-    stanzas,
-  });
+  return stage.perform(
+    ceremonyScriptText(script, everybody, { failedRotation, savedSnapshot, trial: keyService?.trial }),
+    {
+      stanzas,
+    },
+  );
 }
 
 /** Saves a snapshot in place of the script's. A restore into an empty peer then finds all servers stopped. */

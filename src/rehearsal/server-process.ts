@@ -59,7 +59,15 @@ export class ServerProcess {
     try {
       const child = spawn(
         '/bin/sh',
-        ['-c', START_GATE, 'quorate-server', binary, 'server', `-config=${join(folder, PEER_FILES.config)}`, ...(launch.args ?? [])],
+        [
+          '-c',
+          START_GATE,
+          'quorate-server',
+          binary,
+          'server',
+          `-config=${join(folder, PEER_FILES.config)}`,
+          ...(launch.args ?? []),
+        ],
         {
           cwd: folder,
           // Nothing of ours is passed on: BAO_* and VAULT_* variables change what a server does.

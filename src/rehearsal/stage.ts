@@ -100,7 +100,11 @@ export class Stage {
       people: withOperator({ ...people, prove }, this.#cluster, stanzas),
       scriptFolder: directory,
       login: (peer) => this.login(peer),
-      temporaryServers: createTemporaryServers({ ...programs, env: { TMPDIR: directory }, signal: this.#options.signal }),
+      temporaryServers: createTemporaryServers({
+        ...programs,
+        env: { TMPDIR: directory },
+        signal: this.#options.signal,
+      }),
       accepted: new Map(),
       ...defined({ roster: this.roster === '' ? undefined : await loadRoster(this.roster) }),
       onStep: (number, step, steps) => {

@@ -23,7 +23,9 @@ const verifySnapshotScript = v.strictObject({
   'server': v.optional(v.picklist(['openbao', 'vault'])),
   /** For auto-unseal: a file with the seal's stanzas, and the names of the variables that the seal reads. */
   'seal-config': v.optional(filePath),
-  'seal-env': v.optional(v.array(v.pipe(v.string(), v.regex(/^[A-Za-z_]\w{0,99}$/, "a variable's name, without its value")))),
+  'seal-env': v.optional(
+    v.array(v.pipe(v.string(), v.regex(/^[A-Za-z_]\w{0,99}$/, "a variable's name, without its value"))),
+  ),
 });
 
 type VerifySnapshotScript = v.InferOutput<typeof verifySnapshotScript>;
@@ -105,7 +107,10 @@ async function assertSealConfig(
   const others = entries.filter(({ keys: [key = ''] }) => !SEAL_SETTINGS.test(key));
   if (others.length === 0 && entries.some(({ keys }) => keys[0] === 'seal')) return;
   throw new QuorateError('document-invalid', `${path} must hold a seal stanza, and nothing but the seal's settings`, {
-    faults: others.map(({ line }) => ({ message: 'not a setting of the seal', ...(line === undefined ? {} : { line }) })),
+    faults: others.map(({ line }) => ({
+      message: 'not a setting of the seal',
+      ...(line === undefined ? {} : { line }),
+    })),
     hint: 'Keep seal, plugin and plugin_directory. With the rest, the temporary server would use the real storage.',
   });
 }

@@ -85,11 +85,7 @@ function stateOf(seal: SealStatus | undefined, throwaway: string): State {
 }
 
 /** Whether the throwaway shares still open it; undefined when it did not say. */
-async function opens(
-  run: Pick<Run, 'signal'>,
-  peer: Peer,
-  { shares }: ThrowawayKeys,
-): Promise<boolean | undefined> {
+async function opens(run: Pick<Run, 'signal'>, peer: Peer, { shares }: ThrowawayKeys): Promise<boolean | undefined> {
   try {
     let sealed = true;
     for (const share of shares) ({ sealed } = await peer.unseal(share, { signal: run.signal }));

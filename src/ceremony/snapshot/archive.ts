@@ -63,7 +63,8 @@ export async function* readArchive(
       if (file === META) modifiedAt = modified;
     }
   } catch (error) {
-    if (error === readError || !(error instanceof MalformedMessage || isQuorateError(error, 'file-invalid'))) throw error;
+    if (error === readError || !(error instanceof MalformedMessage || isQuorateError(error, 'file-invalid')))
+      throw error;
     throw invalidSnapshot(name, 'is damaged or cut off, or is not a Raft snapshot');
   }
   const listed = texts[CHECKSUMS].split('\n');

@@ -52,10 +52,17 @@ export async function chooseSnapshot(
     new Set(ids.filter((id) => id !== undefined)).size > 1 ||
     (live !== undefined && !live.lineage.some((one) => lineage.includes(one)));
   if (isForeign) {
-    const origin = manifest === undefined ? '' : ` Its manifest names ${manifest.cluster}, id ${manifest['cluster-id'] ?? 'unknown'}.`;
-    throw new QuorateError('cluster-mismatch', `${snapshot.path} is a snapshot of another cluster than ${run.cluster.name}`, {
-      hint: `Nothing was changed.${origin} Choose the cluster with --cluster. To replace a cluster by another, empty its peers and move its roster away first.`,
-    });
+    const origin =
+      manifest === undefined
+        ? ''
+        : ` Its manifest names ${manifest.cluster}, id ${manifest['cluster-id'] ?? 'unknown'}.`;
+    throw new QuorateError(
+      'cluster-mismatch',
+      `${snapshot.path} is a snapshot of another cluster than ${run.cluster.name}`,
+      {
+        hint: `Nothing was changed.${origin} Choose the cluster with --cluster. To replace a cluster by another, empty its peers and move its roster away first.`,
+      },
+    );
   }
   const roster = findRoster(snapshot, {
     named,
@@ -76,7 +83,11 @@ export function describeChoice({ snapshot, roster }: ChosenSnapshot): string {
 }
 
 /** Binds the ceremony to this file and generation. */
-export async function recordChoice(run: Run, choice: ChosenSnapshot, more: Readonly<Record<string, boolean>> = {}): Promise<void> {
+export async function recordChoice(
+  run: Run,
+  choice: ChosenSnapshot,
+  more: Readonly<Record<string, boolean>> = {},
+): Promise<void> {
   const { digest, size, taken, raftIndex } = choice.snapshot;
   const finding = describeChoice(choice);
   const generation = choice.roster?.generation ?? null;

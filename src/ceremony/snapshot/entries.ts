@@ -26,7 +26,7 @@ export class EntrySplitter {
 
   /** Yields the entries that `chunk` completes. @throws MalformedMessage */
   *push(chunk: Uint8Array): Generator<StorageEntry> {
-    for (let at = 0; at < chunk.length; ) {
+    for (let at = 0; at < chunk.length;) {
       if (this.#missing === 0) {
         this.#readLength(chunk[at] ?? 0);
         at += 1;

@@ -103,7 +103,9 @@ export async function inspectSnapshot(chunks: AsyncIterable<Uint8Array>, name: s
   const isShamir = seal.type === 'shamir' || seal.type === '';
   const numbers = isShamir ? seal : readSealConfig(kept, RECOVERY_CONFIG);
   const fingerprint = (key: string): string =>
-    `sha256:${createHash('sha256').update(kept.get(key) ?? '').digest('hex')}`;
+    `sha256:${createHash('sha256')
+      .update(kept.get(key) ?? '')
+      .digest('hex')}`;
   return {
     ...next.value,
     ...counts,

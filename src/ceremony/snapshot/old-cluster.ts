@@ -41,12 +41,18 @@ export async function checkOldCluster(
   // This machine's own network says nothing about the servers behind a proxy or in Kubernetes.
   const isDirect = peers.every(({ settings }) => settings.proxy === undefined && settings.pod === undefined);
   const results = await Promise.all(
-    urls.flatMap((url) => parseEndpoint(url) ?? []).map(async (endpoint) => {
-      const state = isDirect ? await probe(endpoint) : 'unknown';
-      return { name: `${endpoint.host}:${endpoint.port}`, state: state === 'unknown' && isReplaced(endpoint) ? 'off' : state };
-    }),
+    urls
+      .flatMap((url) => parseEndpoint(url) ?? [])
+      .map(async (endpoint) => {
+        const state = isDirect ? await probe(endpoint) : 'unknown';
+        return {
+          name: `${endpoint.host}:${endpoint.port}`,
+          state: state === 'unknown' && isReplaced(endpoint) ? 'off' : state,
+        };
+      }),
   );
-  const list = (wanted: string): string => results.flatMap(({ name, state }) => (state === wanted ? [name] : [])).join(', ');
+  const list = (wanted: string): string =>
+    results.flatMap(({ name, state }) => (state === wanted ? [name] : [])).join(', ');
   if (list('answers') !== '') {
     return failed(
       OLD_CLUSTER,

@@ -43,7 +43,9 @@ export async function readEveryEntry(
       const outcome = error === undefined ? 'decrypted' : classify(entry, error);
       result[outcome] += 1;
       if (outcome === 'failed' && result.failures.length < MAX_LISTED_FAILURES) {
-        result.failures.push(error?.code === 'usage' ? 'an entry has a name that no URL can express' : (error?.message ?? ''));
+        result.failures.push(
+          error?.code === 'usage' ? 'an entry has a name that no URL can express' : (error?.message ?? ''),
+        );
       }
       onProgress((done += 1));
     }

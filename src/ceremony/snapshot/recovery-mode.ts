@@ -119,7 +119,11 @@ async function generateRecoveryToken({ signal }: Run, peer: Peer, held: HeldShar
   }
 }
 
-async function recordOpened(run: Run, { set: { roster }, held, snapshot }: OpenRequest, program: string): Promise<void> {
+async function recordOpened(
+  run: Run,
+  { set: { roster }, held, snapshot }: OpenRequest,
+  program: string,
+): Promise<void> {
   const holders = held.list.map(({ admission, share }) => admission.holder ?? `x ${share.x}`);
   if (roster !== undefined) for (const event of shownCustodians(run.events, roster, holders)) await run.record(event);
   const finding = `these shares open the snapshot: ${holders.join(', ')}`.slice(0, 390);

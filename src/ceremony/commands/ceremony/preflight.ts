@@ -26,7 +26,15 @@ export async function livePreflight(
     const walletNode = walletNodeOpener(context, {});
     return await kind.preflight(
       script,
-      { ...place, policy, tools, scriptFolder, walletNode, temporaryServers: temporaryServersOf(context), signal: context.signal },
+      {
+        ...place,
+        policy,
+        tools,
+        scriptFolder,
+        walletNode,
+        temporaryServers: temporaryServersOf(context),
+        signal: context.signal,
+      },
       keys,
     );
   } finally {

@@ -46,7 +46,10 @@ export const command = defineCommand({
       tableLines([
         ['saved', shownPath(cwd, path)],
         ['size', `${manifest.size} bytes, Raft index ${manifest['raft-index']}`],
-        ['shares', `${describeQuorum(manifest)}, ${generation === null ? 'generation unknown' : `generation ${generation}`}`],
+        [
+          'shares',
+          `${describeQuorum(manifest)}, ${generation === null ? 'generation unknown' : `generation ${generation}`}`,
+        ],
         ...deleted.map((one) => ['deleted', shownPath(cwd, one)]),
       ]),
     );

@@ -99,7 +99,8 @@ async function waitForPeer(run: Run, peer: Peer, { script, baseline }: BringBack
     }
     if (Date.now() > deadline) {
       const state = seal === undefined ? 'does not answer' : 'has not unsealed itself';
-      const seals = baseline.seal === 'shamir' ? '' : ' A server exits or stays sealed if its HSM or key service fails.';
+      const seals =
+        baseline.seal === 'shamir' ? '' : ' A server exits or stays sealed if its HSM or key service fails.';
       throw stop(peer, { message: `${state} ${seconds} s after its restart`, fix: `Check its log.${seals}` });
     }
     await sleep(POLL_INTERVAL_MS, undefined, { signal: run.signal });
@@ -109,7 +110,11 @@ async function waitForPeer(run: Run, peer: Peer, { script, baseline }: BringBack
 async function unseal(run: Run, peer: Peer, seal: SealStatus, held: HeldShares): Promise<void> {
   const set = presentShares(run, 'the shares');
   if (run.remote === undefined) await held.collect(run, set, seal.threshold);
-  const [left] = await unsealPeers(run, [{ peer, seal }], run.remote === undefined ? { set, kept: held.list } : { set });
+  const [left] = await unsealPeers(
+    run,
+    [{ peer, seal }],
+    run.remote === undefined ? { set, kept: held.list } : { set },
+  );
   // Otherwise the peer went away in the middle, and the caller waits for it again.
   if (left?.cause === undefined) return;
   throw stop(peer, { message: `stays sealed: ${left.why}`, fix: 'Check its log.' });

@@ -49,7 +49,8 @@ function neededRules(surveys: readonly PeerSurvey[], target: string | undefined)
 }
 
 const reachesVault2 = (surveys: readonly PeerSurvey[], target: string): boolean =>
-  !isOlderThan(target, '2.0') && surveys.some(({ seal }) => seal?.flavour === 'vault' && isOlderThan(seal.version, '2.0'));
+  !isOlderThan(target, '2.0') &&
+  surveys.some(({ seal }) => seal?.flavour === 'vault' && isOlderThan(seal.version, '2.0'));
 
 function checkPeerNames({ peers = [] }: RestartScript, { cluster }: PreflightRun): readonly Finding[] {
   const names = cluster.peers.map(({ name }) => name);
@@ -71,7 +72,10 @@ function checkUpgrade(surveys: readonly PeerSurvey[], target: string): readonly 
   const fail = (finding: string, fix: string): readonly Finding[] => [failed('upgrade', finding, fix)];
   const hidden = versions.find(({ version }) => version === '');
   if (hidden !== undefined) {
-    return fail(`${hidden.peer.name} hides its version`, 'Use a listener without redact_version, or omit --to-version.');
+    return fail(
+      `${hidden.peer.name} hides its version`,
+      'Use a listener without redact_version, or omit --to-version.',
+    );
   }
   const pending = versions.filter(({ version }) => !isVersion(version, target));
   const newer = pending.find(({ version }) => compareVersions(version, target) > 0);

@@ -51,7 +51,7 @@ export class RollingRestart {
 
   /** Restarts pending peers until only the active node is left, or with `includeActive` until none is. */
   async restartPending(run: Run, { includeActive }: { readonly includeActive: boolean }): Promise<void> {
-    for (let stepDowns = 0; ; ) {
+    for (let stepDowns = 0; ;) {
       const [next] = await this.listPending(run);
       if (next === undefined || (next.state === 'active' && !includeActive)) return;
       if (next.state !== 'active' || run.cluster.peers.length === 1) {

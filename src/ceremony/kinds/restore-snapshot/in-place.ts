@@ -128,14 +128,20 @@ async function send(run: Run, plan: RestorePlan): Promise<void> {
   await withLogin(run, peer, async (session) => {
     const lockTime = await readLockTime(session);
     if (lockTime === undefined || !(await holdsLock(run, session))) {
-      throw new QuorateError('server-unsupported', 'without the ceremony lock, a restore in place cannot be confirmed', {
-        hint: 'Nothing was changed. Mount a KV store of version 2 at quorate/, and resume the ceremony.',
-      });
+      throw new QuorateError(
+        'server-unsupported',
+        'without the ceremony lock, a restore in place cannot be confirmed',
+        {
+          hint: 'Nothing was changed. Mount a KV store of version 2 at quorate/, and resume the ceremony.',
+        },
+      );
     }
     await recordSending(run, undefined, lockTime);
     const started = Date.now();
     try {
-      await run.people.progress(`sending the snapshot to ${peer.name}`, () => uploadSnapshot(run, session, path, source));
+      await run.people.progress(`sending the snapshot to ${peer.name}`, () =>
+        uploadSnapshot(run, session, path, source),
+      );
     } catch (error) {
       assertFault(error);
       return handleFailedUpload(run, peer, error, Date.now() - started);
@@ -153,11 +159,15 @@ async function handleFailedUpload(run: Run, peer: Peer, error: QuorateError, ela
   if (!isOtherSeal && !isCutOff && error.code !== 'denied') return note(run, `${error.message}. Checking the cluster.`);
   await recordSending(run, error.message);
   if (error.code === 'denied') throw error;
-  throw new QuorateError('server-error', isCutOff ? error.message : `the seal of ${peer.name} cannot decrypt the snapshot`, {
-    hint: isCutOff
-      ? `Nothing was changed. Set http_read_timeout = "1h" in the listener of ${peer.name}, and resume the ceremony.`
-      : "Nothing was changed. The snapshot needs the seal and key of its time: start empty servers with that seal, and restore it there.",
-  });
+  throw new QuorateError(
+    'server-error',
+    isCutOff ? error.message : `the seal of ${peer.name} cannot decrypt the snapshot`,
+    {
+      hint: isCutOff
+        ? `Nothing was changed. Set http_read_timeout = "1h" in the listener of ${peer.name}, and resume the ceremony.`
+        : 'Nothing was changed. The snapshot needs the seal and key of its time: start empty servers with that seal, and restore it there.',
+    },
+  );
 }
 
 /**

@@ -27,7 +27,11 @@ function waitForAll(
   isReady: (one: PeerSurvey) => boolean,
 ): Promise<readonly PeerSurvey[]> {
   const patience = { within: START_TIMEOUT_MS, every: POLL_INTERVAL_MS, signal: run.signal };
-  return lookUntil(() => survey(run, peers), (surveys) => surveys.every(isReady), patience);
+  return lookUntil(
+    () => survey(run, peers),
+    (surveys) => surveys.every(isReady),
+    patience,
+  );
 }
 
 /** The other peers join the restored one, or are unsealed again, and catch up. */
@@ -45,10 +49,13 @@ export function peersStep(plan: RestorePlan): Step {
       for (const { peer, state } of await survey(run, peers)) {
         if (state !== 'uninitialised') continue;
         const active = await activePeer(run);
-        if (await joinRaftCluster(peer, active, { signal: run.signal })) await note(run, `${peer.name} joins ${active.name}`);
+        if (await joinRaftCluster(peer, active, { signal: run.signal }))
+          await note(run, `${peer.name} joins ${active.name}`);
       }
       await unsealRestored(run, plan, source);
-      const surveys = await run.people.progress('waiting until all peers are unsealed', () => waitForAll(run, peers, isOpen));
+      const surveys = await run.people.progress('waiting until all peers are unsealed', () =>
+        waitForAll(run, peers, isOpen),
+      );
       const closed = surveys.filter((one) => !isOpen(one));
       if (closed.length > 0) throw notBack(closed.map((one) => named(one.peer.name, describeState(one))));
       const { behind } = await run.people.progress('waiting until all peers have caught up', () =>
@@ -75,7 +82,11 @@ async function startEmpty(run: Run, peer: Peer): Promise<void> {
  * Restarts the sealed peers that want another number of shares than the snapshot has. A server keeps the numbers from
  * before a restore in memory, and a peer with `retry_join` may have begun to join the throwaway cluster.
  */
-export async function restartOutdated(run: Run, plan: RestorePlan, { quorum, opensItself }: RestoreSource): Promise<void> {
+export async function restartOutdated(
+  run: Run,
+  plan: RestorePlan,
+  { quorum, opensItself }: RestoreSource,
+): Promise<void> {
   if (quorum === undefined || opensItself) return;
   const isOutdated = ({ state, seal }: PeerSurvey): boolean =>
     state === 'sealed' && seal !== undefined && !isSameQuorum(seal, quorum);
@@ -114,6 +125,6 @@ function missedRestore(evidence: string): QuorateError {
 
 function notBack(reasons: readonly string[]): QuorateError {
   return new QuorateError('not-ready', reasons.join('; ').slice(0, 390), {
-    hint: "Check that peer's log, and that the active node can reach its cluster port. Then resume the ceremony.",
+    hint: "Check that peer's log, and that the active node can reach its cluster port. If it has missed the restore, start it with an empty data folder. Then resume the ceremony.",
   });
 }

@@ -47,7 +47,10 @@ async function checkEmptyPeer(
   return [
     passed('snapshot', describeChoice(choice)),
     await checkOldCluster(choice.snapshot, run.cluster, surveys),
-    ...checkServer(choice.snapshot, surveys.find((one) => one.peer === peer && one.state === 'uninitialised')),
+    ...checkServer(
+      choice.snapshot,
+      surveys.find((one) => one.peer === peer && one.state === 'uninitialised'),
+    ),
     ...listNotices(choice.snapshot),
   ];
 }
@@ -72,7 +75,10 @@ async function checkInPlace(
       passed('snapshot', describeChoice(choice)),
       await checkCapability(run, session, isForced ? FORCE_RESTORE_PATH : SNAPSHOT_PATH, 'update'),
       ...(await votersHealthy(run, session)),
-      ...checkServer(snapshot, surveys.find(({ peer }) => peer === session.peer)),
+      ...checkServer(
+        snapshot,
+        surveys.find(({ peer }) => peer === session.peer),
+      ),
       ...(isForced ? [await checkTemporaryServer(run, snapshot.flavour)] : []),
       ...listNotices(snapshot),
     ];

@@ -1,19 +1,25 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
-import type { Peer } from '../../../vault/peer.ts';
+import type { Peer, Session } from '../../../vault/peer.ts';
 import { haveDone, note } from '../../acts.ts';
 import { askUntil } from '../../by-hand.ts';
 import type { Run, Step } from '../../kind.ts';
 import { activePeer } from '../../leadership.ts';
+import { votersHealthy } from '../../rotation/voters.ts';
 import { appliesSnapshot } from '../../snapshot/applied.ts';
 import { type Throwaway, type ThrowawayKeys, throwawaySize } from '../../snapshot/throwaway.ts';
 import { FORCE_RESTORE_PATH, uploadSnapshot, wasCutOff } from '../../snapshot/upload.ts';
-import { surveyCluster, surveyPeer } from '../../survey.ts';
+import { type PeerSurvey, surveyCluster, surveyPeer } from '../../survey.ts';
 import { chosenPeer, isRestored, recordRestored, type RestorePlan, type RestoreSource } from './plan.ts';
 
 const ASIDE = 'where the old data folders are';
 
 /** How often a snapshot is sent to a peer that took it and then did not apply it. */
 const TRIES = 3;
+const REQUEST_TIMEOUT_MS = 5000;
+/** `retry_join` tries every 2 s. */
+const SELF_JOIN_MS = 6000;
+const VOTERS_TIMEOUT_MS = 90_000;
 
 /** People lay the old data aside and start one peer with none; quorate sees that it is so. */
 export function emptyStep(plan: RestorePlan): Step {
@@ -62,7 +68,7 @@ async function whyNotEmpty(run: Run, plan: RestorePlan): Promise<string | undefi
   const peer = chosenPeer(run, plan);
   const { opensItself } = await plan.source(run);
   const harmless = plan.allowsNewServers ? ['unreachable', 'uninitialised'] : ['unreachable'];
-  const surveys = await surveyCluster(run, 5000);
+  const surveys = await surveyCluster(run, REQUEST_TIMEOUT_MS);
   const others = surveys.filter((one) => one.peer !== peer && !harmless.includes(one.state));
   if (others.length > 0) return `${others.map((one) => one.peer.name).join(', ')} still answers`;
   const own = surveys.find((one) => one.peer === peer);
@@ -89,11 +95,32 @@ export function initialiseStep(plan: RestorePlan, throwaway: Throwaway, check?: 
       const { opensItself, quorum } = await plan.source(run);
       await check?.(run);
       const size = throwawaySize(quorum);
-      await throwaway.initialise(run, peer, { size, opensItself });
+      const { session } = await throwaway.initialise(run, peer, { size, opensItself });
       const facts = { status: 200, shares: size };
       await run.record({ event: 'request', peer: peer.name, request: 'PUT sys/init', expected: facts, actual: facts });
+      if (opensItself) await waitForSelfJoiners(run, session);
     },
   };
+}
+
+/**
+ * With auto-unseal, empty peers that have `retry_join` join the throwaway cluster by themselves. They have to be voters
+ * before the upload: a non-voter can miss the restore, and keeps Raft TLS keys that the restored cluster does not accept.
+ */
+async function waitForSelfJoiners(run: Run, session: Session): Promise<void> {
+  const listAnswering = async (): Promise<readonly PeerSurvey[]> =>
+    (await surveyCluster(run, REQUEST_TIMEOUT_MS)).filter(({ state }) => state !== 'unreachable');
+  if ((await listAnswering()).length === 1) return;
+  await run.people.progress('waiting for peers that join by themselves', async () => {
+    await sleep(SELF_JOIN_MS, undefined, { signal: run.signal });
+    const peers = (await listAnswering()).filter(({ state }) => state !== 'uninitialised').map(({ peer }) => peer);
+    const joined = { cluster: { name: run.cluster.name, peers }, signal: run.signal };
+    const [failure] = (await votersHealthy(joined, session, VOTERS_TIMEOUT_MS)).filter(({ ok }) => !ok);
+    if (failure === undefined) return;
+    throw new QuorateError('not-ready', `a peer has begun to join, and does not finish: ${failure.finding}`, {
+      hint: 'Nothing is lost. Resume the ceremony, which has all other servers stopped.',
+    });
+  });
 }
 
 /** The snapshot replaces everything that the peer holds, its seal too. */

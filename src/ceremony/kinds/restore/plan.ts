@@ -28,7 +28,7 @@ export interface RestoreSource {
 /** How the kinds `restore-snapshot` and `recover` use the steps that they have in common. */
 export interface RestorePlan {
   /** The peer that starts empty; the cluster's first one by default. */
-  readonly peer: string | undefined;
+  readonly peer?: string | undefined;
   readonly restartCommand?: string | undefined;
   /** Whether the servers may be new ones, which run without data and have none to set aside. */
   readonly allowsNewServers: boolean;

@@ -1,6 +1,7 @@
 import { QuorateError } from '../../../core/errors.ts';
 import type { Peer, SealStatus } from '../../../vault/peer.ts';
 import { restartByHand } from '../../by-hand.ts';
+import { waitForReplication } from '../../cluster/rolling.ts';
 import type { Run, Step } from '../../kind.ts';
 import { activePeer, electedPeer } from '../../leadership.ts';
 import { lookUntil } from '../../look-until.ts';
@@ -8,7 +9,7 @@ import { checksOf } from '../../record/events.ts';
 import { restartToOpen } from '../../rotation/opens-itself.ts';
 import { describeQuorum, isSameQuorum, type Quorum } from '../../snapshot/inspect.ts';
 import { throwawaySize } from '../../snapshot/throwaway.ts';
-import { isOpen, sealOf, surveyPeer } from '../../survey.ts';
+import { isOpen, sealOf, surveyCluster, surveyPeer } from '../../survey.ts';
 import { assertOneCluster } from '../../unseal/identity.ts';
 import { unsealPeers } from '../../unseal/unsealing.ts';
 import { chosenPeer, recordRestored, type RestorePlan, sharesOf } from './plan.ts';
@@ -33,7 +34,8 @@ export function restartStep(plan: RestorePlan, bringBack: readonly Step[]): Step
       const peer = chosenPeer(run, plan);
       const source = await plan.source(run);
       const quorum = source.opensItself ? undefined : source.quorum;
-      const isOld = (): Promise<boolean> => (quorum === undefined ? opensAsOld(run, plan) : hasOldSeal(run, plan, quorum));
+      const isOld = (): Promise<boolean> =>
+        quorum === undefined ? opensAsOld(run, plan) : hasOldSeal(run, plan, quorum);
       while (!(await isOld())) {
         const finding = `${peer.name} does not have the snapshot: it was restarted before that was applied`;
         await recordRestored(run, false, finding);
@@ -59,6 +61,9 @@ async function opensAsOld(run: Run, plan: RestorePlan): Promise<boolean> {
   const { clusterId } = await plan.source(run);
   // It seals itself for some seconds when it takes the snapshot, which must not pass for the restart.
   await electedPeer(run);
+  // A peer that has joined already gets the snapshot over a connection that the restart would end.
+  const joined = (await surveyCluster(run, LOOK_TIMEOUT)).filter((one) => one.peer !== peer && one.seal?.initialised === true);
+  if (joined.length > 0) await waitForReplication(run, joined.map((one) => one.peer));
   await restartToOpen(run, peer, plan.restartCommand);
   await activePeer(run);
   const seal = await peer.sealStatus({ signal: run.signal });

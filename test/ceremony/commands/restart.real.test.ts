@@ -1,0 +1,149 @@
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { checksOf } from '../../../src/ceremony/record/events.ts';
+import { keyService, transitSeal } from '../../support/auto-seal.ts';
+import { autoUnsealed } from '../../support/auto-unseal.ts';
+import { initialisedCluster, type LiveCluster, startAll, unsealAll, waitForVoters } from '../../support/cluster.ts';
+import { faultsOf } from '../../support/completion.ts';
+import { formsOf, lastRecord } from '../../support/desk.ts';
+import {
+  createOperationsDesk,
+  type OperationsDesk,
+  rotateShares,
+  serveRestarts,
+  unwrap,
+} from '../../support/operations.ts';
+import { errorCode, startQuorate } from '../../support/quorate.ts';
+import { leader } from '../../support/rotation-faults.ts';
+import { OPEN, SEALED, standings } from '../../support/sealed.ts';
+import { whileWriting } from '../../support/steady-writer.ts';
+import { whyUnsafeToStop } from '../../support/upgrade.ts';
+
+describe('quorate restart, with unseal shares', () => {
+  let live: LiveCluster;
+  let desk: OperationsDesk;
+  let command: readonly string[];
+  let onRestart: (index: number) => Promise<void>;
+  let restarted: number[];
+  let unsafe: string[];
+
+  beforeAll(async () => {
+    live = await initialisedCluster({ voters: true });
+    desk = await createOperationsDesk(live);
+    const line = await serveRestarts(live.cluster, async (index) => {
+      restarted.push(index);
+      const why = await whyUnsafeToStop(live, index);
+      if (why !== undefined) unsafe.push(why);
+      await onRestart(index);
+    });
+    command = ['--restart-command', line];
+  });
+
+  beforeEach(async () => {
+    [restarted, unsafe] = [[], []];
+    onRestart = (index) => live.cluster.restart(index);
+    await startAll(live.cluster);
+    await unsealAll(live);
+    await waitForVoters(live);
+  });
+
+  it('restarts the standbys, then the active node, and loses no write', async () => {
+    const active = await leader(live);
+    let output = '';
+    const writes = await whileWriting(live, async () => {
+      const ended = await desk.run('restart', ...command, ...desk.shares, '--format', 'json');
+      expect(ended.status, ended.stderr).toBe(0);
+      expect(JSON.parse(ended.stdout)).toMatchObject({ result: 'complete' });
+      output = ended.stderr;
+    });
+    expect([restarted.toSorted(), restarted.at(-1), unsafe]).toEqual([[0, 1, 2], active, []]);
+    expect([writes.lost, await standings(live)]).toEqual([[], [OPEN, OPEN, OPEN]]);
+    const { folder, lines, text } = await lastRecord(desk.folder);
+    expect(checksOf(lines, 'restarted').map(({ facts }) => typeof facts?.['index'])).toEqual(Array(3).fill('number'));
+    expect(await faultsOf(folder)).toEqual([]);
+    expect(live.shares.flatMap(formsOf).filter((form) => (text + output).includes(form))).toEqual([]);
+  });
+
+  it('stops at a peer that does not come back, and continues there when resumed', async () => {
+    onRestart = (index) => live.cluster.kill(index, 'SIGTERM');
+    const stopped = await desk.run('restart', ...command, ...desk.shares, '--timeout', '5');
+    expect([errorCode(stopped), restarted.length]).toEqual(['not-ready', 1]);
+    expect(unwrap(stopped.stderr)).toContain('does not answer 5 s after its restart');
+
+    await startAll(live.cluster);
+    onRestart = () => Promise.reject(new Error('the service manager refuses'));
+    const failed = await desk.resume(...desk.shares);
+    expect([errorCode(failed), restarted.length]).toEqual(['program-failed', 2]);
+    expect(unwrap(failed.stderr)).toContain('exited with status 7');
+    expect([new Set(restarted).size, unsafe, await standings(live)]).toEqual([2, [], [OPEN, OPEN, OPEN]]);
+  });
+
+  it('is resumed after it was killed with a peer sealed, and restarts no peer twice', async () => {
+    const running = startQuorate(['restart', ...command, ...desk.shares], { cwd: desk.folder, env: desk.env });
+    onRestart = async (index) => {
+      running.child.kill('SIGKILL');
+      await live.cluster.restart(index);
+    };
+    await running.ended;
+    expect(await standings(live)).toContainEqual(SEALED);
+    onRestart = (index) => live.cluster.restart(index);
+    const resumed = await desk.resume(...desk.shares);
+    expect(resumed.status, resumed.stderr).toBe(0);
+    expect([restarted.toSorted(), unsafe, await standings(live)]).toEqual([[0, 1, 2], [], [OPEN, OPEN, OPEN]]);
+  });
+
+  it('refuses to begin while another peer is down', async () => {
+    await live.cluster.kill(((await leader(live)) + 1) % 3, 'SIGTERM');
+    const refused = await desk.run('restart', ...command, ...desk.shares);
+    expect([errorCode(refused), restarted]).toEqual(['preflight-failed', []]);
+  });
+
+  it('gives the command the peer, and no token', async () => {
+    const line = 'env > seen; exit 1';
+    const ended = await desk.run('restart', '--restart-command', line, '--peer', 'peer-2', ...desk.shares);
+    expect(errorCode(ended), ended.stderr).toBe('program-failed');
+    const seen = await readFile(join(desk.folder, 'seen'), 'utf8');
+    expect(seen.split('\n')).toEqual(expect.arrayContaining(['QUORATE_PEER=peer-2', 'QUORATE_PEER_HOST=127.0.0.1']));
+    expect(seen).not.toContain(desk.env['VAULT_TOKEN']);
+  });
+
+  it('stops no peer if the shares match the roster but were rotated since', async () => {
+    live = await rotateShares(live, 3, 2);
+    const refused = await desk.run('restart', ...command, ...desk.shares);
+    expect([errorCode(refused), restarted, await standings(live)]).toEqual(['shares-wrong', [], [OPEN, OPEN, OPEN]]);
+  });
+});
+
+describe('quorate restart, with one peer', () => {
+  it('says that the cluster is down meanwhile, and unseals it again', async () => {
+    const live = await initialisedCluster({ peers: 1 });
+    const desk = await createOperationsDesk(live);
+    const before = live.cluster.peers[0]?.pid;
+    const ended = await desk.run('restart', '--restart-command', await serveRestarts(live.cluster), ...desk.shares);
+    expect(ended.status, ended.stderr).toBe(0);
+    expect(unwrap(ended.stderr)).toContain('the cluster is down while a peer restarts');
+    expect([live.cluster.peers[0]?.pid === before, await standings(live)]).toEqual([false, [OPEN]]);
+  });
+});
+
+describe('quorate restart, with auto-unseal', () => {
+  it('needs no shares, and stops no further peer once the key service fails', async () => {
+    const key = 'restart';
+    const live = await autoUnsealed(3, { seal: await transitSeal(key) });
+    const [desk, keys] = [await createOperationsDesk(live), await keyService()];
+    const restarted: number[] = [];
+    const command = await serveRestarts(live.cluster, async (index) => {
+      await live.cluster.restart(index);
+      if (restarted.push(index) === 1) await keys.allow(key, 'decrypt');
+    });
+    const stopped = await desk.run('restart', '--restart-command', command);
+    expect([errorCode(stopped), restarted.length]).toEqual(['not-ready', 1]);
+    expect(unwrap(stopped.stderr)).toContain('does not encrypt');
+
+    await keys.allow(key, 'encrypt', 'decrypt');
+    const resumed = await desk.resume();
+    expect(resumed.status, resumed.stderr).toBe(0);
+    expect([restarted.toSorted(), await standings(live)]).toEqual([[0, 1, 2], [OPEN, OPEN, OPEN]]);
+  });
+});

@@ -1,0 +1,131 @@
+import { join } from 'node:path';
+import { beforeAll, describe, expect, it } from 'vitest';
+import { linesOf } from '../../../../src/ceremony/record/events.ts';
+import { loadRoster } from '../../../../src/ceremony/roster/roster.ts';
+import { transitSeal } from '../../../support/auto-seal.ts';
+import { autoUnsealed } from '../../../support/auto-unseal.ts';
+import { initialisedCluster, type LiveCluster, reseal, unsealAll, waitForVoters } from '../../../support/cluster.ts';
+import { faultsOf } from '../../../support/completion.ts';
+import { startCuttingProxy } from '../../../support/cutting-proxy.ts';
+import { lastRecord, layDesk } from '../../../support/desk.ts';
+import { at } from '../../../support/http.ts';
+import {
+  asRoot,
+  createOperationsDesk,
+  editConfigs,
+  type OperationsDesk,
+  readRoster,
+  rotateShares,
+  serveRestarts,
+  unwrap,
+} from '../../../support/operations.ts';
+import { errorCode, startQuorate } from '../../../support/quorate.ts';
+import { valueOf, writeValue } from '../../../support/recovery.ts';
+import { OPEN, standings } from '../../../support/sealed.ts';
+import { saveSnapshot, saveWithServerCli } from '../../../support/snapshots.ts';
+
+const IN_PLACE = ['--in-place', '--yes'];
+const lockHolder = async (live: LiveCluster): Promise<unknown> =>
+  at((await asRoot(live, 'GET', 'quorate/data/ceremony-lock')).body, 'data', 'data', 'ceremony') ?? '';
+
+describe('quorate snapshot restore --in-place, with one peer', () => {
+  let live: LiveCluster;
+  let desk: OperationsDesk;
+  let file: string;
+
+  beforeAll(async () => {
+    live = await initialisedCluster({ peers: 1 });
+    await createOperationsDesk(live);
+    desk = await createOperationsDesk(live, { token: live.rootToken });
+    await writeValue(live, 'in the snapshot');
+    file = await saveSnapshot(desk);
+    await writeValue(live, 'later');
+  });
+
+  it('changes nothing without --in-place, confirmation or the capability', async () => {
+    expect(unwrap((await desk.run('snapshot', 'restore', file)).stderr)).toContain('add --in-place');
+    expect(errorCode(await desk.run('snapshot', 'restore', file, '--in-place'))).toBe('terminal-needed');
+    const refused = await (await createOperationsDesk(live)).run('snapshot', 'restore', file, ...IN_PLACE);
+    expect(unwrap(refused.stderr)).toContain('lacks update on sys/storage/raft/snapshot');
+    expect(await valueOf(live)).toBe('later');
+  });
+
+  it("refuses another cluster's snapshot, which has no manifest and as many shares", async () => {
+    const foreign = await saveWithServerCli(await initialisedCluster({ peers: 1 }));
+    const refused = await desk.run('snapshot', 'restore', foreign, ...IN_PLACE);
+    expect([errorCode(refused), await valueOf(live)], refused.stderr).toEqual(['cluster-mismatch', 'later']);
+  });
+
+  it('restores without shares, and is undone by the snapshot that it saved first', async () => {
+    const ended = await desk.run('snapshot', 'restore', file, ...IN_PLACE);
+    expect([ended.status, await valueOf(live)], ended.stderr).toEqual([0, 'in the snapshot']);
+    const { folder, lines } = await lastRecord(desk.folder);
+    expect(await faultsOf(folder)).toEqual([]);
+    const undone = await desk.run('snapshot', 'restore', linesOf(lines, 'snapshot')[0]?.file ?? '', ...IN_PLACE);
+    expect([undone.status, await valueOf(live), await lockHolder(live)], undone.stderr).toEqual([0, 'later', '']);
+  });
+
+  it('completes although the snapshot does not know the token', async () => {
+    const token = String(at((await asRoot(live, 'POST', 'auth/token/create', {})).body, 'auth', 'client_token'));
+    const ended = await (await createOperationsDesk(live, { token })).run('snapshot', 'restore', file, ...IN_PLACE);
+    expect([ended.status, await valueOf(live)], ended.stderr).toEqual([0, 'in the snapshot']);
+    expect(unwrap(ended.stderr)).toContain('root tokens were not counted');
+  });
+
+  it('sends a snapshot again that never arrived, and not one whose reply was lost', async () => {
+    await writeValue(live, 'later');
+    const proxy = await startCuttingProxy(live.cluster, 0);
+    const peers = [{ name: 'peer-1', address: proxy.address }];
+    await layDesk(desk.folder, { prod: { peers, ca: proxy.caFile, roster: desk.roster } });
+    const upload = { method: 'POST', path: 'sys/storage/raft/snapshot' };
+    const running = startQuorate(['snapshot', 'restore', file, ...IN_PLACE], { cwd: desk.folder, env: desk.env });
+    const kill = (): Promise<unknown> => Promise.resolve(running.child.kill('SIGKILL'));
+    void proxy.cut({ ...upload, fault: { kind: 'before-request' } });
+    void proxy.cut({ ...upload, fault: { kind: 'before-reply', after: kill } });
+    expect((await running.ended).status).toBeNull();
+    const resumed = await desk.resume();
+    expect([resumed.status, await valueOf(live)], resumed.stderr).toEqual([0, 'in the snapshot']);
+    expect(proxy.requests.filter((request) => request === `POST ${upload.path}`)).toHaveLength(2);
+    await proxy.close();
+  });
+});
+
+describe('quorate snapshot restore --in-place, from before a rotation', () => {
+  it('proves the old shares first, and leaves three peers that restart with them', async () => {
+    const old = await initialisedCluster({ voters: true });
+    // The short intervals of a test cluster make the deadlock of Vault's restore likely (L13).
+    await editConfigs(old.cluster, (text) => text.replaceAll(/^ *autopilot_.*\n/gm, ''));
+    await reseal(old);
+    await unsealAll(old);
+    const before = await createOperationsDesk(old);
+    await writeValue(old, 'in the snapshot');
+    const file = await saveSnapshot(before);
+    const live = await rotateShares(old, 5, 3);
+    await writeValue(live, 'later');
+    await waitForVoters(live);
+    const roster = await readRoster(live, { generation: 2, previous: old.shares });
+    const desk = await createOperationsDesk(old, { roster, token: live.rootToken });
+
+    const command = ['--restart-command', await serveRestarts(live.cluster)];
+    const unproved = await desk.run('snapshot', 'restore', file, ...IN_PLACE, ...command);
+    expect([errorCode(unproved), await valueOf(live)], unproved.stderr).toEqual(['ceremony-interrupted', 'later']);
+    const ended = await desk.resume(...desk.shares);
+    expect(ended.status, ended.stderr).toBe(0);
+    expect([await standings(old), await valueOf(old)]).toEqual([[OPEN, OPEN, OPEN], 'in the snapshot']);
+    expect(await loadRoster(join(desk.folder, 'prod.roster.yaml'))).toEqual(before.roster);
+    const restarted = await desk.run('restart', ...command, ...desk.shares);
+    expect([restarted.status, await valueOf(old)], restarted.stderr).toEqual([0, 'in the snapshot']);
+  });
+
+  it('brings the old recovery shares of an auto-unseal cluster back', async () => {
+    const old = await autoUnsealed(1, { seal: await transitSeal('in-place') });
+    const before = await createOperationsDesk(old);
+    const file = await saveSnapshot(before);
+    const roster = await readRoster(await rotateShares(old, 5, 3), { generation: 2, previous: old.shares });
+    const desk = await createOperationsDesk(old, { roster, token: old.rootToken });
+    const ended = await desk.run('snapshot', 'restore', file, ...IN_PLACE);
+    expect(ended.status, ended.stderr).toBe(0);
+    const drilled = await desk.run('drill', ...desk.shares);
+    expect(drilled.status, drilled.stderr).toBe(0);
+  });
+});
