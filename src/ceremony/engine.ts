@@ -6,6 +6,7 @@ import { syncFolder, writeExclusive } from '../core/files/files.ts';
 import { makeFolder } from '../core/files/make-folder.ts';
 import { actPeople, unrecorded } from './acts.ts';
 import { acceptedIn, findingLines, preflightFailed, recordFindings, type Finding } from './findings.ts';
+import { reportPlaintext } from './preflight.ts';
 import type { Run, Step } from './kind.ts';
 import { custodiansOf, type LoadedScript, scriptKeys, withKnownKeys } from './load.ts';
 import { lookAndOffer } from './offers.ts';
@@ -180,7 +181,11 @@ async function execute(
       await hashForAudit(run, event);
     },
   };
-  const look = async (): Promise<readonly Finding[]> => [...findings, ...(await kind.preflight(script, setting, keys))];
+  const look = async (): Promise<readonly Finding[]> => [
+    ...findings,
+    ...reportPlaintext(setting.cluster.peers),
+    ...(await kind.preflight(script, setting, keys)),
+  ];
   // Later the cluster is no longer what a preflight wants to see, and what was begun must come to its end.
   const seen = begun.size === 0 ? await lookAndOffer(run, accepted, look) : findings;
   const failed = await recordFindings(recorder, seen, accepted);

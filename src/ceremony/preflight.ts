@@ -15,10 +15,7 @@ import { assertFault } from '../core/errors.ts';
 export function reachable(surveys: readonly PeerSurvey[]): Finding[] {
   const lost = surveys.filter((survey) => survey.state === 'unreachable');
   if (lost.length === 0) {
-    return [
-      passed('reachable', `${surveys.length} of ${surveys.length} peers answer`),
-      ...reportPlaintext(surveys.map(({ peer }) => peer)),
-    ];
+    return [passed('reachable', `${surveys.length} of ${surveys.length} peers answer`)];
   }
   const nobodyProved = lost.length === surveys.length && lost.every(({ fault }) => fault?.code === 'server-identity');
   return lost.map((survey) => ({

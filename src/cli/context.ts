@@ -186,11 +186,11 @@ export async function createContext(
     config: () => (config ??= readConfig(cwd, options.config)),
     unwritten: async () => {
       config = undefined;
-      return (await import('./connect-cluster/unwritten.ts')).unwritten(env, cwd, options.config, keep);
+      return (await import('./connect-cluster/unwritten.ts')).unwritten(env, cwd, options.config, keep, signal);
     },
     cluster: async (choice) => {
       const { connectCluster } = await import('./connect-cluster.ts');
-      const cluster = keep(await connectCluster(choice, await context.config(), env, cwd));
+      const cluster = keep(await connectCluster(choice, await context.config(), env, cwd, signal));
       if (cluster.passedOver !== undefined && !isSaid) {
         isSaid = true;
         output.say(`using  ${cluster.name} from quorate.yaml, not the server of ${cluster.passedOver}`);

@@ -12,6 +12,7 @@ import { takersOf, waitForFollowers } from '../unseal/takers.ts';
 import { type Left, named, type SealedPeer, type Wants } from '../unseal/target.ts';
 import { unsealPeers } from '../unseal/unsealing.ts';
 import { JOIN_TIMEOUT } from '../unseal/waiting.ts';
+import { joinEmptyPods } from './init/join-pods.ts';
 import { announceAutoUnseal, autoUnsealStillSealed } from './unseal/auto-unseal.ts';
 import { allOpen, openNamespaces } from './unseal/namespaces.ts';
 import { type Finding, passed } from '../findings.ts';
@@ -96,6 +97,7 @@ function collectStep(script: UnsealScript): Step {
     },
     async run(run) {
       const peers = chosen(script, run.cluster.peers);
+      for (const { message } of (await joinEmptyPods(run, peers)).failures) run.people.say(`  ${message}`);
       const left = await openPeers(run, peers, script);
       // Where no peer is open nobody can ask for a namespace.
       const inner = left.length < peers.length ? innerNamespaces(script, run) : [];

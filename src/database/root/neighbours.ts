@@ -1,5 +1,6 @@
 import { lookup } from 'node:dns/promises';
-import { BlockList, isIP } from 'node:net';
+import { isIP } from 'node:net';
+import { isLoopbackHost } from '../../vault/address.ts';
 import { QuorateError } from '../../core/errors.ts';
 import type { CallOptions } from '../../vault/peer.ts';
 import type { Asker } from '../../vault/versioned.ts';
@@ -115,10 +116,6 @@ type Resolve = (host: string) => Promise<readonly string[]>;
 const resolveHere: Resolve = async (host) =>
   (await lookup(host, { all: true }).catch(() => [])).map(({ address }) => address);
 
-const LOOPBACK = new BlockList();
-LOOPBACK.addSubnet('127.0.0.0', 8, 'ipv4');
-LOOPBACK.addAddress('::1', 'ipv6');
-
 /** Whether two addresses, as one machine uses them, lead to the same database server, however they are spelled. */
 export async function compareServers(one: Place, two: Place, resolve: Resolve = resolveHere): Promise<Sameness> {
   if (one.engine !== two.engine) return 'other';
@@ -138,11 +135,7 @@ export async function compareServers(one: Place, two: Place, resolve: Resolve = 
 
 const plain = (host: string): string => host.toLowerCase().replace(/\.$/, '');
 
-function isLocal(host: string): boolean {
-  const family = isIP(host);
-  if (family !== 0) return LOOPBACK.check(host, family === 4 ? 'ipv4' : 'ipv6');
-  return host.startsWith('/') || host === 'localhost' || host.endsWith('.localhost');
-}
+const isLocal = (host: string): boolean => host.startsWith('/') || isLoopbackHost(host);
 
 async function addresses(host: string, resolve: Resolve): Promise<readonly string[]> {
   const found = isIP(host) === 0 ? await resolve(host) : [host];

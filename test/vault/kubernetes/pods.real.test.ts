@@ -242,6 +242,11 @@ describe(`three ${SERVER} pods with TLS`, () => {
     expect(await empty.sealStatus()).toMatchObject({ initialised: false });
   });
 
+  it('joins a new pod when it unseals', async () => {
+    await succeed(cwd, `unseal ${giveShares(shareFiles)}`);
+    expect(countOpen(await readStatus(cwd))).toBe(4);
+  });
+
   it('does not adopt a StatefulSet that lacks members of the cluster', async () => {
     await release.scale(2);
     await release.deletePod('vault-3');

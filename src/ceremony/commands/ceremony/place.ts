@@ -4,8 +4,7 @@ import type { CeremonySetting } from '../../engine.ts';
 import type { Roster } from '../../roster/schema.ts';
 import type { CeremonyLogin, Context } from '../../../cli/context.ts';
 import { assertFault, QuorateError } from '../../../core/errors.ts';
-import { isSameAddress } from '../../../vault/address.ts';
-import type { ConnectedCluster } from '../../../cli/connect-cluster.ts';
+import { type ConnectedCluster, findClustersAt } from '../../../cli/connect-cluster.ts';
 
 /** Where a ceremony works: a cluster, or a namespace of it with a seal of its own. */
 export type Place = Pick<CeremonySetting, 'cluster' | 'login' | 'roster' | 'otherRosters'> &
@@ -86,10 +85,8 @@ async function findDescription(
   namespace: string | undefined,
 ): Promise<string | undefined> {
   if (config !== undefined) return undefined;
-  const [name] =
-    Object.entries((await context.config())?.clusters ?? {}).find(([, described]) =>
-      peers.every(({ address }) => described.peers.some((peer) => isSameAddress(peer.address, address))),
-    ) ?? [];
+  const addresses = peers.map(({ address }) => address);
+  const [name] = findClustersAt((await context.config())?.clusters ?? {}, addresses);
   return name === undefined ? undefined : placeName(name, namespace);
 }
 

@@ -40,7 +40,7 @@ export async function deploymentsOf(
     const described = clusters[cluster];
     const addresses = described?.peers.map(({ address }) => address) ?? [];
     if (addresses.length === 0) {
-      throw new QuorateError('cluster-unknown', `the cluster of ${node} is not in quorate.yaml`);
+      throw new QuorateError('cluster-unknown', `quorate.yaml lists no peers for the cluster of ${node}`);
     }
     const inside = namespace ?? described?.namespace;
     const clusterId = described?.['cluster-id'];
