@@ -1,22 +1,41 @@
 import * as v from 'valibot';
-import { isQuorateError, QuorateError } from '../../core/errors.ts';
+import { isQuorateError } from '../../core/errors.ts';
 import type { Session } from '../../vault/peer.ts';
+import { note } from '../acts.ts';
+import type { AskOptions } from '../asking.ts';
 import type { Kind, Run, Step } from '../kind.ts';
 import { freeingOnError, lockStep, unlockStep } from '../lock-steps.ts';
-import { withActive } from '../leadership.ts';
-import { applyPlan, isApplied, isDone } from '../plan/apply.ts';
+import { activePeer, electedPeer, unsealedFollower, withActive } from '../leadership.ts';
+import { applyPlan, isApplied } from '../plan/apply.ts';
 import { planFindings } from '../plan/diff.ts';
-import { plan, planFaults } from '../plan/schema.ts';
+import { type Plan, plan, planFaults } from '../plan/schema.ts';
 import { checksOf } from '../record/events.ts';
 import { clocksAgree, liveFindings, oneLeader, reachable, sameVersion } from '../preflight.ts';
 import { readAttempt } from '../root-generation/attempt.ts';
 import { endStrays, endToken, sweepTokens } from '../root-generation/ending.ts';
 import { cancelLeft, generateRootToken } from '../root-generation/generate.ts';
 import { tellStale } from '../root-generation/stale.ts';
-import { accessorsBefore, isUnsettled, recordBefore, rootTokens, wasLastGiven } from '../root-generation/tokens.ts';
+import {
+  accessorsBefore,
+  isUnsettled,
+  recordBefore,
+  recordCount,
+  ROOT_TOKENS,
+  rootTokens,
+  wasLastGiven,
+} from '../root-generation/tokens.ts';
+import { adviseOnRefusing, isWithoutLogin } from '../root-generation/unauthenticated.ts';
 import { COMMON, participantFaults } from '../script.ts';
 import { failed, type Finding, isAccepted, passed } from '../findings.ts';
 import { surveyCluster } from '../survey.ts';
+import { checkWithoutLogin } from './root-token/login-check.ts';
+import { comparePlan, planMismatch } from './root-token/plan-check.ts';
+import {
+  applyWithoutLogin,
+  isSettledWithoutLogin,
+  recordServerTime,
+  withoutLogin,
+} from './root-token/without-login.ts';
 
 const rootTokenScript = v.strictObject({
   'ceremony': v.literal('root-token'),
@@ -30,7 +49,6 @@ const rootTokenScript = v.strictObject({
 type RootTokenScript = v.InferOutput<typeof rootTokenScript>;
 
 const APPLIED = 'plan-applied';
-const COUNTED = 'root-tokens';
 
 /**
  * Generates a root token by quorum, does one reviewed plan with it, and revokes it, however the ceremony ends. There
@@ -51,6 +69,10 @@ export const rootToken: Kind<RootTokenScript> = {
       ...(await oneLeader(run)),
     ];
     if (general.some(({ ok, code }) => !ok && code === 'leader')) return general;
+    // In a namespace, root generation always needs a token.
+    const active = run.cluster.namespace === undefined ? await electedPeer(run, unsealedFollower) : undefined;
+    const unauthenticated = active && (await checkWithoutLogin(run, active, script.plan));
+    if (unauthenticated !== undefined) return [...general, ...unauthenticated];
     return [
       ...general,
       ...(await liveFindings(run, surveys, async (session) => [
@@ -61,14 +83,30 @@ export const rootToken: Kind<RootTokenScript> = {
   },
 
   steps: (script): readonly Step[] => [
-    lockStep,
-    freeingOnError(countStep()),
+    needingLogin(lockStep, (run) => note(run, 'Without a login, the lock is taken later, with the root token.')),
+    needingLogin(freeingOnError(countStep()), recordServerTime),
     freeingOnError(planStep(script)),
     freeingOnError(useStep(script), leftNothing),
-    freeingOnError(compareStep(), leftNothing),
-    unlockStep,
+    needingLogin(freeingOnError(compareStep(), leftNothing), closeWithoutLogin),
+    needingLogin(unlockStep, (run) => note(run, 'Without a login, the lock was held only while the root token lived.')),
   ],
 };
+
+/** A step that runs `instead` in a ceremony without a login. */
+function needingLogin(step: Step, instead: Step['run']): Step {
+  return {
+    ...step,
+    done: (run) => !isWithoutLogin(run) && step.done(run),
+    run: (run) => (isWithoutLogin(run) ? instead(run) : step.run(run)),
+  };
+}
+
+async function closeWithoutLogin(run: Run): Promise<void> {
+  await note(run, 'The root tokens were compared with the root token, right before its revocation.');
+  await tellStale(run);
+  const advice = await adviseOnRefusing(await activePeer(run));
+  if (advice !== undefined) await note(run, advice);
+}
 
 /** The root tokens that there are before, by accessor, so that a stray one is known later. */
 function countStep(): Step {
@@ -86,7 +124,7 @@ function countStep(): Step {
       try {
         await recordBefore(run, await withActive(run, (session) => rootTokens(session, run.signal)));
       } catch (error) {
-        if (!isQuorateError(error, 'denied') || !isAccepted(run, COUNTED)) throw error;
+        if (!isQuorateError(error, 'denied') || !isAccepted(run, ROOT_TOKENS)) throw error;
         await run.record({
           event: 'note',
           text: 'root tokens are not counted: this login may not look, as was accepted',
@@ -104,19 +142,9 @@ function planStep(script: RootTokenScript): Step {
     who: 'administrator',
     done: (run) => isApplied(run, script.plan),
     async run(run) {
-      const findings = await withActive(run, (session) =>
-        planFindings(session, script.plan, (index) => isDone(run, index)),
-      );
-      for (const { finding, ok } of findings) {
-        run.people.say(finding);
-        await run.record({ event: 'check', code: 'plan', ok, finding });
-      }
-      const wrong = findings.find(({ ok }) => !ok);
-      if (wrong !== undefined && !isAccepted(run, 'plan')) {
-        throw new QuorateError('preflight-failed', `the server is not as the plan expects: ${wrong.finding}`, {
-          hint: 'Nothing was changed. Review the plan.',
-        });
-      }
+      const asking = isWithoutLogin(run) ? withoutLogin(run) : run;
+      const mismatch = await withActive(asking, (session) => comparePlan(run, session, script.plan));
+      if (mismatch !== undefined && !isAccepted(run, 'plan')) throw planMismatch(mismatch);
     },
   };
 }
@@ -127,26 +155,31 @@ function useStep(script: RootTokenScript): Step {
     id: 'use',
     title: 'custodians give their shares; the plan is done with the root token, which is revoked, and proved gone',
     who: 'custodians',
-    done: (run) => !isUnsettled(run) && checksOf(run.events, APPLIED).some(({ ok }) => ok),
+    done: (run) => isSettled(run) && checksOf(run.events, APPLIED).some(({ ok }) => ok),
     run: (run) => usePlan(run, script),
   };
 }
 
-async function usePlan(run: Run, script: RootTokenScript): Promise<void> {
-  // Where only the end of the token is left, nobody needs to give a share for another.
-  if (isApplied(run, script.plan)) await sweepTokens(run);
-  else await applyWithToken(run, script);
+const isSettled = (run: Run): boolean => (isWithoutLogin(run) ? isSettledWithoutLogin(run) : !isUnsettled(run));
+
+async function usePlan(run: Run, { 'plan': actions, 'unlisted-share': isUnlisted }: RootTokenScript): Promise<void> {
+  const options: AskOptions = { roster: run.roster, unlistedShare: isUnlisted || 'doubted' };
+  if (isWithoutLogin(run)) {
+    if (!isSettled(run)) await applyWithoutLogin(run, actions, options);
+  } else if (isApplied(run, actions)) {
+    // Where only the end of the token is left, nobody needs to give a share for another.
+    await sweepTokens(run);
+  } else {
+    await applyWithToken(run, actions, options);
+  }
   await run.record({ event: 'check', code: APPLIED, ok: true, finding: 'every action of the plan is done' });
 }
 
-async function applyWithToken(run: Run, script: RootTokenScript): Promise<void> {
-  const token = await generateRootToken(run, {
-    roster: run.roster,
-    unlistedShare: script['unlisted-share'] || 'doubted',
-  });
+async function applyWithToken(run: Run, actions: Plan, options: AskOptions): Promise<void> {
+  const token = await generateRootToken(run, options);
   let failure: { readonly error: unknown } | undefined;
   try {
-    await applyPlan(run, token.session, script.plan);
+    await applyPlan(run, token.session, actions);
   } catch (error) {
     failure = { error };
   }
@@ -159,7 +192,7 @@ async function applyWithToken(run: Run, script: RootTokenScript): Promise<void> 
  * who are told what may still come alive.
  */
 async function leftNothing(run: Run): Promise<boolean> {
-  if (isUnsettled(run)) return false;
+  if (isUnsettled(run) || isWithoutLogin(run)) return false;
   const { started } = await withActive(run, readAttempt);
   if (!started) await tellStale(run);
   return !started;
@@ -179,17 +212,7 @@ function compareStep(): Step {
         const left = await readAttempt(session);
         if (left.started) await cancelLeft(run, session, left);
         const before = accessorsBefore(run);
-        const tokens = before === undefined ? undefined : await endStrays(run, session, before);
-        await run.record({
-          event: 'check',
-          code: COUNTED,
-          ok: before !== undefined,
-          finding:
-            before === undefined || tokens === undefined
-              ? 'root tokens were not counted, as was accepted'
-              : `${tokens} root tokens, ${before.size} before`,
-          facts: { before: before?.size ?? null, left: tokens ?? null },
-        });
+        await recordCount(run, before && { before: before.size, left: await endStrays(run, session, before) });
       });
       await tellStale(run);
     },
@@ -199,12 +222,12 @@ function compareStep(): Step {
 async function countFindings(session: Session): Promise<readonly Finding[]> {
   try {
     const { length } = await rootTokens(session);
-    return [passed(COUNTED, `${length} root tokens live now`)];
+    return [passed(ROOT_TOKENS, `${length} root tokens live now`)];
   } catch (error) {
     if (!isQuorateError(error, 'denied')) throw error;
     return [
       failed(
-        COUNTED,
+        ROOT_TOKENS,
         'this login may not list and look up token accessors, so that a stray root token would not be found',
         'Give it the rules for auth/token in the ceremony policy of ceremonies/init.yaml.',
       ),

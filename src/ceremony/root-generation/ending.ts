@@ -7,9 +7,11 @@ import { uninterrupted } from '../lock-steps.ts';
 import { withActive } from '../leadership.ts';
 import { revokeAndProve } from '../way-back.ts';
 import { accessorsBefore, isUnsettled, recordNothing, revokeByAccessor, type RootToken, rootTokens } from './tokens.ts';
+import { isWithoutLogin } from './unauthenticated.ts';
 
 const TRIES = 3;
 const PAUSE = 500;
+const EXPECTED = 'the encoded root token reaches this ceremony';
 
 /** A root token that is alive, held by this process only. */
 export interface LiveToken {
@@ -58,7 +60,8 @@ export async function endToken(interrupted: Run, { session, accessor }: LiveToke
  *   left.
  */
 export async function sweepTokens(interrupted: Run): Promise<void> {
-  if (!isUnsettled(interrupted)) return;
+  // Without a login, only the next root token can list the others.
+  if (!isUnsettled(interrupted) || isWithoutLogin(interrupted)) return;
   const run = uninterrupted(interrupted);
   const before = accessorsBefore(run);
   await withActive(run, async (session) => {
@@ -71,18 +74,23 @@ export async function sweepTokens(interrupted: Run): Promise<void> {
     if (only === undefined) {
       await recordNothing(run);
     } else if (more.length === 0) {
-      await run.record({
-        event: 'exception',
-        expected: 'the encoded root token reaches this ceremony',
-        happened: `it was lost; the token has accessor ${only.accessor}`,
-        decision: 'it is revoked by its accessor',
-        by: 'quorate',
-      });
-      await revokeByAccessor(run, session, only.accessor);
+      await revokeLostToken(run, session, only.accessor);
     } else {
       await endStrays(run, session, before);
     }
   });
+}
+
+/** Revokes the root token that a last share generated without this ceremony receiving or keeping it. */
+export async function revokeLostToken(run: Run, session: Session, accessor: string): Promise<void> {
+  await run.record({
+    event: 'exception',
+    expected: EXPECTED,
+    happened: `it was lost; the token has accessor ${accessor}`,
+    decision: 'it is revoked by its accessor',
+    by: 'quorate',
+  });
+  await revokeByAccessor(run, session, accessor);
 }
 
 /**
@@ -115,8 +123,6 @@ export async function endStrays(run: Run, session: Session, before: ReadonlySet<
   }
   return after.length;
 }
-
-const EXPECTED = 'the encoded root token reaches this ceremony';
 
 /**
  * Ends what may have come of a last share where nobody knows which root tokens there were before. Those that a quorum

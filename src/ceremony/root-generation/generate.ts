@@ -17,6 +17,7 @@ import { type LiveToken, endToken, sweepTokens } from './ending.ts';
 import { mayCancel } from '../rotation/sweep.ts';
 import { decodeToken, makeOtp } from './otp.ts';
 import { accessorsBefore, isUnsettled, recordLast, recordNothing } from './tokens.ts';
+import { isWithoutLogin } from './unauthenticated.ts';
 
 /** A cluster whose leadership changes more often than this is not fit for a ceremony. */
 const RESTARTS = 5;
@@ -51,7 +52,7 @@ async function announceAndCollect(
   nonce: string,
   options: AskOptions,
 ): ReturnType<typeof collect> {
-  await tellNonce(run, leadership, nonce);
+  if (!isWithoutLogin(run)) await tellNonce(run, leadership, nonce);
   run.people.say(`Generating a root token on ${leadership.peer.name}. Nonce: ${nonce}`);
   return collect(run, leadership, nonce, options);
 }
@@ -152,9 +153,9 @@ async function leaveNothing(interrupted: Run, leadership: Leadership, nonce: str
     const cancelled = await cancelAttempt(leadership.session, nonce);
     // A peer that has stopped leading answers for another, and not for itself.
     const own = await leadership.check(run).then(() => true, isPassing);
-    if (own) await run.record({ event: 'operation.gone', peer: leadership.peer.name, nonce });
+    if (own) await run.record({ event: 'operation.gone', peer: leadership.session.peer.name, nonce });
     // It would have ended with the token. Where root tokens were counted, their list shows it better.
-    const uncounted = isUnsettled(run) && accessorsBefore(run) === undefined;
+    const uncounted = isUnsettled(run) && (accessorsBefore(run) === undefined || isWithoutLogin(run));
     if (cancelled && own && uncounted) await recordNothing(run);
     if (sweep) await sweepTokens(run);
   } catch (error) {

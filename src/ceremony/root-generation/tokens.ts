@@ -14,6 +14,9 @@ export interface RootToken {
   readonly made: Date;
 }
 
+/** The code of the check that compares the root tokens before and after a ceremony. */
+export const ROOT_TOKENS = 'root-tokens';
+
 const AT_ONCE = 8;
 const BEFORE = 'root-tokens-before';
 const LOOK_UP = 'auth/token/lookup-accessor';
@@ -104,6 +107,20 @@ export async function recordBefore(run: Run, tokens: readonly RootToken[]): Prom
   });
 }
 
+/** Records how many root tokens there were and are; without `count`, that they were not counted. */
+export async function recordCount(run: Run, count?: { readonly before: number; readonly left: number }): Promise<void> {
+  await run.record({
+    event: 'check',
+    code: ROOT_TOKENS,
+    ok: count !== undefined,
+    finding:
+      count === undefined
+        ? 'root tokens were not counted, as was accepted'
+        : `${count.left} root tokens, ${count.before} before`,
+    facts: { before: count?.before ?? null, left: count?.left ?? null },
+  });
+}
+
 /** The accessors of before, from the record; undefined when they were not counted. */
 export function accessorsBefore(run: Pick<Run, 'events'>): ReadonlySet<string> | undefined {
   const [counted] = checksOf(run.events, BEFORE);
@@ -140,7 +157,8 @@ export async function revokeByAccessor(run: Run, session: Session, accessor: str
   });
 }
 
-const isLast = (one: RecordLine): boolean => one.event === 'last-share.sending' && one.operation === 'root-token';
+export const isLastShare = (one: RecordLine): boolean =>
+  one.event === 'last-share.sending' && one.operation === 'root-token';
 
 /** Before the share that may make the token, so that a lost reply is known after a crash as well. */
 export async function recordLast(run: Run): Promise<void> {
@@ -149,12 +167,12 @@ export async function recordLast(run: Run): Promise<void> {
 
 /** Whether a share was given in this ceremony that may have made a token, whatever became of it. */
 export function wasLastGiven(run: Pick<Run, 'events'>): boolean {
-  return run.events.some(isLast);
+  return run.events.some(isLastShare);
 }
 
 /** Whether a last share was given after which no token has been revoked: one may be alive. */
 export function isUnsettled(run: Pick<Run, 'events'>): boolean {
-  const given = run.events.findLastIndex(isLast);
+  const given = run.events.findLastIndex(isLastShare);
   const settled = run.events.findLastIndex(
     (one) => one.event === 'token.revoked' || (one.event === 'last-share.void' && one.operation === 'root-token'),
   );
