@@ -18,6 +18,7 @@ import { finishFolder, hashOutputs, isFinished } from './record/outputs.ts';
 import { participants } from './record/participants.ts';
 import { createRecord, type Recorder, reopenRecord } from './record/recorder.ts';
 import { refuseUnrecordable } from './recordable.ts';
+import { isWithoutLogin } from './root-generation/unauthenticated.ts';
 import { onlySession } from './only-session.ts';
 import { missingParticipants, scriptParticipants, unnamedCustodians } from './taking-part.ts';
 
@@ -258,7 +259,8 @@ async function guarded<T>(recorder: Recorder, work: () => Promise<T>): Promise<T
 /** For the operations of this ceremony, as it comes to know their nonces. */
 async function hashForAudit(run: Run, event: RecordEvent): Promise<void> {
   const text = hashedIn(event);
-  if (text === undefined) return;
+  // A root-token ceremony without a login records the HMACs with its root token.
+  if (text === undefined || isWithoutLogin(run)) return;
   const last = run.events.findLast((one) => 'peer' in one);
   const peer = run.cluster.peers.find(({ name }) => last !== undefined && 'peer' in last && name === last.peer);
   if (peer !== undefined) await recordAuditHashes(run, text, () => run.login(peer));
