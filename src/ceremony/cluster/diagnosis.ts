@@ -2,7 +2,7 @@ import { isLeaderless, isOpen, isRemoved, type PeerSurvey, REMOVED } from '../su
 
 /** A reason why a cluster or a peer does not serve requests, with the next step. */
 export interface Remark {
-  readonly code: 'no-active-node' | 'no-quorum' | 'removed' | 'uninitialised' | 'auto-unseal';
+  readonly code: 'no-active-node' | 'no-quorum' | 'removed' | 'not-replicating' | 'uninitialised' | 'auto-unseal';
   readonly text: string;
 }
 
@@ -62,7 +62,7 @@ function diagnoseLeadership(surveys: readonly PeerSurvey[], isWhole: boolean): R
   if (isWhole && open.length < majority && open.every(({ seal }) => seal?.storageType === 'raft')) {
     const text =
       `The cluster does not serve requests: Raft needs ${majority} of its ${members.length} peers unsealed. Start and ` +
-      'unseal the others. If their disks are lost, follow "A server lost its disk" in docs/recovery.md.';
+      'unseal the others. If their disks are lost, follow "Raft has lost its quorum" in docs/recovery.md.';
     return [{ code: 'no-quorum', text: `${text}${caveat}` }];
   }
   const text =

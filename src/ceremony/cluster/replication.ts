@@ -1,0 +1,31 @@
+import { assertFault } from '../../core/errors.ts';
+import { lookUntil } from '../look-until.ts';
+import type { PeerSurvey } from '../survey.ts';
+import type { Remark } from './diagnosis.ts';
+
+const REPLICATION_TIMEOUT_MS = 3000;
+const POLL_INTERVAL_MS = 100;
+
+/**
+ * Finds standbys that are behind the active node and apply no Raft entry for some seconds. Without a token, this is the
+ * only sign that OpenBao has removed a peer: the peer stays unsealed and goes on naming the active node (2.7.2).
+ */
+export async function diagnoseReplication(surveys: readonly PeerSurvey[], signal: AbortSignal): Promise<Remark[]> {
+  const target = surveys.find(({ state }) => state === 'active')?.leader?.appliedIndex;
+  if (target === undefined) return [];
+  const isStalled = async ({ peer, state, leader }: PeerSurvey): Promise<boolean> => {
+    const start = leader?.appliedIndex;
+    if (state !== 'standby' || start === undefined || start >= target) return false;
+    const hasMoved = async (): Promise<boolean> =>
+      (await peer.leader({ signal }).catch(assertFault))?.appliedIndex !== start;
+    return !(await lookUntil(hasMoved, Boolean, { within: REPLICATION_TIMEOUT_MS, every: POLL_INTERVAL_MS, signal }));
+  };
+  const stalled = await Promise.all(surveys.map(isStalled));
+  const names = surveys.filter((_, index) => stalled[index]).map(({ peer }) => peer.name);
+  if (names.length === 0) return [];
+  const text =
+    `${names.join(', ')}: not replicating from the active node. After an unseal, this can last some seconds. A peer that ` +
+    '`operator raft list-peers` does not list was removed: delete it from quorate.yaml, or start it with an empty data ' +
+    'folder and let it join. Otherwise check that the active node can reach its cluster port (usually 8201).';
+  return [{ code: 'not-replicating', text }];
+}
