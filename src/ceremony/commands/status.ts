@@ -1,6 +1,7 @@
 import { defined } from '../../core/defined.ts';
 import { ERROR_CODES, EXIT, QuorateError } from '../../core/errors.ts';
 import { diagnoseCluster } from '../cluster/diagnosis.ts';
+import { diagnoseReplication } from '../cluster/replication.ts';
 import { clockSkew, isOpen, isRemoved, type PeerSurvey, surveyPeers } from '../survey.ts';
 import { named } from '../unseal/target.ts';
 import { fittedTable, wrapLines } from '../../core/layout.ts';
@@ -25,7 +26,10 @@ export const command = defineCommand({
     const inner = await namespaceSurveys(context, cluster, wanted);
     const { paint } = context.output;
     const namespaces = inner.map((one) => ({ name: one.namespace, peers: one.surveys.map(toJson) }));
-    const remarks = diagnoseCluster(surveys, { isWhole: config?.peers.length === peers.length });
+    const remarks = [
+      ...diagnoseCluster(surveys, { isWhole: config?.peers.length === peers.length }),
+      ...(await diagnoseReplication(surveys, context.signal)),
+    ];
     const result = {
       cluster: name,
       peers: surveys.map(toJson),
