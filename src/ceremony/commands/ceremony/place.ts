@@ -80,7 +80,7 @@ export async function refuseWithoutSeal({ cluster }: Place, signal: AbortSignal)
 }
 
 /** For servers that are named by address: the name of the place in quorate.yaml that has these addresses too. */
-async function findDescription(
+export async function findDescription(
   context: Context,
   { config, peers }: ConnectedCluster,
   namespace: string | undefined,
