@@ -7,7 +7,7 @@ import { assertFault, isQuorateError, EXIT } from '../../core/errors.ts';
 import { wrapLines } from '../../core/layout.ts';
 import { acceptOptions, remoteOption } from './ceremony-setting.ts';
 import { clusterOptions, namespaceOption } from '../../cli/cluster-options.ts';
-import { placeName } from './ceremony/place.ts';
+import { findDescription, placeName } from './ceremony/place.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { namespaceSurveys } from './namespace-surveys.ts';
 import { progressTable } from './progress-table.ts';
@@ -62,10 +62,12 @@ export const command = defineCommand({
       state: survey.state,
       detail: describeState(survey),
     });
+    // A server that is named by the address of a peer in quorate.yaml is unsealed under that cluster's roster.
+    const name = (await findDescription(context, cluster, undefined)) ?? cluster.name;
     const text = renderYaml({
       'ceremony': 'unseal',
-      'title': `Unseal of ${placeName(cluster.name, cluster.namespace)}`,
-      'cluster': cluster.name,
+      'title': `Unseal of ${placeName(name, cluster.namespace)}`,
+      'cluster': name,
       'namespace': cluster.namespace,
       'peers': values.peer,
       'unlisted-share': values['unlisted-share'] ?? false,
@@ -77,7 +79,7 @@ export const command = defineCommand({
         loaded: await loadScript(text, 'quorate unseal'),
         scriptFile: 'quorate unseal',
         scriptFolder: context.cwd,
-        cluster,
+        cluster: { ...cluster, name },
         values,
         onFolder: (folder) => {
           record = folder;
