@@ -15,16 +15,19 @@ export const command = defineCommand({
     { command: 'quorate ceremony records --unfinished --format json', text: 'for a script' },
   ],
   async run(context, values) {
-    const [{ listAttempts, removeIfNothing }, { recordsFolder }] = await Promise.all([
+    const [{ listAttempts, removeIfNothing }, { classifyUnseal }, { recordsFolder }] = await Promise.all([
       import('../../attempts.ts'),
+      import('../../unseal/outcome.ts'),
       import('./conduct.ts'),
     ]);
     const folder = await recordsFolder(context, values.records);
-    const kept: Attempt[] = [];
+    const kept: (Omit<Attempt, 'state'> & { readonly state: string })[] = [];
     let removed = 0;
-    for (const attempt of await listAttempts(folder)) {
+    const attempts = await listAttempts(folder);
+    for (const [index, attempt] of attempts.entries()) {
+      const state = await classifyUnseal(attempt, attempts.slice(0, index));
       if (values.prune === true && (await removeIfNothing(attempt.folder))) removed += 1;
-      else if (values.unfinished !== true || attempt.state === 'unfinished') kept.push(attempt);
+      else if (values.unfinished !== true || state === 'unfinished') kept.push({ ...attempt, state });
     }
     if (values.prune === true) context.output.say(`${counted(removed, 'record', 'records')} removed.`);
     const shown = kept.map(({ id, folder: place, state, opened }) => {

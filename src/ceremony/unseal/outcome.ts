@@ -1,0 +1,28 @@
+import { join } from 'node:path';
+import type { Attempt } from '../attempts.ts';
+import { RECORD_FILE } from '../record/folder.ts';
+import { readRecord } from '../record/read.ts';
+
+/**
+ * Refines the state of an unfinished unseal, which holds no lock and is continued as well by a new `quorate unseal`.
+ * It is `superseded` once a later unseal of the same cluster has finished, and `partial` if it ended by itself with some
+ * peers unsealed.
+ * @param later the ceremonies that were opened after it.
+ */
+export async function classifyUnseal(
+  { state, opened, folder }: Attempt,
+  later: readonly Attempt[],
+): Promise<Attempt['state'] | 'superseded' | 'partial'> {
+  if (state !== 'unfinished' || opened?.kind !== 'unseal') return state;
+  const supersedes = ({ state: its, opened: other }: Attempt): boolean =>
+    its === 'finished' &&
+    other?.kind === 'unseal' &&
+    other.cluster === opened.cluster &&
+    other.namespace === opened.namespace &&
+    other.mode === opened.mode;
+  if (later.some(supersedes)) return 'superseded';
+  const { lines } = await readRecord(join(folder, RECORD_FILE));
+  const last = lines.at(-1);
+  const hasOpenPeer = lines.some((one) => one.event === 'peer' && ['active', 'standby'].includes(one.state));
+  return last?.event === 'error' && last.code === 'sealed' && hasOpenPeer ? 'partial' : state;
+}
