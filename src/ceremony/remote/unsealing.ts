@@ -4,7 +4,7 @@ import { isQuorateError } from '../../core/errors.ts';
 import type { Run } from '../kind.ts';
 import { describeState, isOpen, isRemoved, type PeerSurvey, surveyPeers } from '../survey.ts';
 import { forgetShares, type Left, type SealedPeer, type UnsealOptions, type Wants } from '../unseal/target.ts';
-import { JOIN_TIMEOUT } from '../unseal/waiting.ts';
+import { JOIN_STALLED, JOIN_TIMEOUT } from '../unseal/waiting.ts';
 import type { RemoteCustodians } from './custodians.ts';
 import { gather, type Standing } from './gather.ts';
 import { standingNonce } from './inviting.ts';
@@ -27,11 +27,17 @@ export async function unsealRemotely(
   const all = [...peers, ...(options.absent ?? [])].map(({ peer }) => peer);
   const survey = (): Promise<readonly PeerSurvey[]> => surveyPeers(all, { signal: run.signal });
   let stopped = false;
+  // Peers that took their last share and began to join: they are not asked for again.
+  const opening = new Set<string>();
   for (let waited = 0; !stopped;) {
     const surveys = await survey();
     const sealed = surveys.filter(
-      ({ state, seal }) =>
-        state === 'sealed' && seal !== undefined && !isRemoved({ seal }) && wants(seal) === undefined,
+      ({ peer, state, seal }) =>
+        state === 'sealed' &&
+        !opening.has(peer.name) &&
+        seal !== undefined &&
+        !isRemoved({ seal }) &&
+        wants(seal) === undefined,
     );
     if (sealed.length === 0) {
       // Only peers that this ceremony has seen are waited for; those that were away from the start are what is left.
@@ -44,7 +50,7 @@ export async function unsealRemotely(
       continue;
     }
     const names = sealed.map(({ peer }) => peer.name);
-    const { kind } = await gather(run, remote, {
+    const { kind, receipts } = await gather(run, remote, {
       task: { give: 'unseal', nonce: await nonceFor(run, sealed), peers: names },
       set,
       look: watch(survey, names, JOIN_TIMEOUT),
@@ -56,9 +62,12 @@ export async function unsealRemotely(
       await run.record({ event: 'share.refused', reason: 'shares-wrong' });
       run.people.say('  The shares given do not open the peers together; they count from zero.');
     }
+    if (kind === 'over') {
+      for (const { peer, answer } of receipts.flatMap(({ said }) => said)) if (answer === 'opening') opening.add(peer);
+    }
     stopped = kind === 'nobody';
   }
-  return (await survey()).filter((one) => !isOpen(one)).map((one) => leftOf(one, wants));
+  return (await survey()).filter((one) => !isOpen(one)).map((one) => leftOf(one, wants, opening));
 }
 
 /** That of an invitation from before an interruption, where the servers still count all the shares in its receipts. */
@@ -75,9 +84,11 @@ async function nonceFor(run: Run, sealed: readonly PeerSurvey[]): Promise<string
   return randomBytes(16).toString('hex');
 }
 
-function leftOf(survey: PeerSurvey, wants: Wants): Left {
+function leftOf(survey: PeerSurvey, wants: Wants, opening: ReadonlySet<string>): Left {
   const { peer, state, seal } = survey;
   if (isRemoved(survey)) return { peer: peer.name, why: describeState(survey), cause: 'removed' };
+  if (state === 'sealed' && opening.has(peer.name))
+    return { peer: peer.name, why: JOIN_STALLED, cause: 'join-stalled' };
   const odd = state === 'sealed' && seal !== undefined ? wants(seal) : undefined;
   return odd === undefined
     ? { peer: peer.name, why: describeState(survey) }

@@ -24,7 +24,7 @@ export interface Target {
   why?: string | undefined;
   /** With `away`: it wants another n or threshold. */
   otherShares?: boolean | undefined;
-  /** With `away`: it is not asked again. */
+  /** With `away`: it gets no further share. */
   cause?: Left['cause'];
   /** With `opening`: whether the peer's answer to the last share was read, or only looks like it. */
   answered?: boolean;

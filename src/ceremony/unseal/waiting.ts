@@ -11,10 +11,23 @@ const LOOK_AGAIN_TIMEOUT = 2000;
 /** How long a peer is given whose answer to the last share was lost: it may be joining, or the set was wrong. */
 const UNANSWERED_TIMEOUT = 15_000;
 
+/**
+ * The diagnosis of a joining peer that does not unseal. Given again, the right shares would be refused as wrong (OpenBao
+ * 2.7.2). After a mere restart, the peer never answers its last share (OpenBao 2.7.2, Vault 2.0.1).
+ */
+export const JOIN_STALLED = `had its shares and is still sealed after ${JOIN_TIMEOUT / 1000} s. Check its log, and that the active node can reach its cluster port (usually 8201). A new peer must then start again with an empty data folder`;
+
 /** Asks a peer again that was away. @returns whether it is there, sealed, and needs its shares from the start. */
 export async function lookAgain(run: Run, target: Target, wants: Wants = () => undefined): Promise<boolean> {
-  if (target.state !== 'away' || target.cause !== undefined) return false;
+  const isStalled = target.cause === 'join-stalled';
+  if (target.state !== 'away' || (target.cause !== undefined && !isStalled)) return false;
   const seal = await look(run, target.peer);
+  if (isStalled) {
+    // It gets no further share, unless it has started again with an empty data folder.
+    if (seal === undefined || (seal.initialised && seal.sealed)) return false;
+    target.cause = undefined;
+    target.why = 'has not joined yet';
+  }
   if (seal?.initialised !== true) return false;
   if (seal.removed === true) {
     target.why = REMOVED;
@@ -52,7 +65,7 @@ export async function waitUntilOpen(run: Run, targets: readonly Target[]): Promi
         opening.map(async (target) => {
           const timeout = target.answered === false ? UNANSWERED_TIMEOUT : JOIN_TIMEOUT;
           const seal = await pollSeal(run, target.peer, timeout, (one) => !one.sealed);
-          settleOpening(run, target, seal, timeout);
+          settleOpening(run, target, seal);
           const left = opening.filter(({ state }) => state === 'opening');
           if (left.length > 0) update(`waiting for ${names(left)}`);
         }),
@@ -60,17 +73,14 @@ export async function waitUntilOpen(run: Run, targets: readonly Target[]): Promi
   );
 }
 
-function settleOpening(run: Run, target: Target, seal: SealStatus | undefined, timeout: number): void {
-  const seconds = (timeout / 1000).toString();
+function settleOpening(run: Run, target: Target, seal: SealStatus | undefined): void {
   if (seal !== undefined) {
     target.unseal.seal = seal;
     target.state = 'unsealed';
   } else if (target.answered === true) {
     target.state = 'away';
-    // Given again, the right shares would be refused as wrong (OpenBao 2.7.2). After a mere restart, the peer never
-    // answers its last share (OpenBao 2.7.2, Vault 2.0.1).
     target.cause = 'join-stalled';
-    target.why = `had its shares and is still sealed after ${seconds} s. Check its log, and that the active node can reach its cluster port (usually 8201). A new peer must then start again with an empty data folder`;
+    target.why = JOIN_STALLED;
   } else {
     // Progress 0 and no nonce: that is what a wrong set, a reset and a joining follower all look like.
     target.state = 'sealed';
