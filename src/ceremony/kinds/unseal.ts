@@ -202,11 +202,11 @@ function joinFirst(empty: readonly PeerSurvey[]): string {
 /** @throws QuorateError `not-ready` (a seal migration), `cluster-mismatch` (two flavours). */
 function refuseWhatSharesCannotOpen(surveys: readonly PeerSurvey[], sealed: readonly SealedPeer[]): void {
   const answering = surveys.filter(({ state }) => state !== 'unreachable');
-  const migrating = sealed.filter(({ seal }) => seal.type !== 'shamir' && seal.migration);
+  const migrating = sealed.filter(({ seal }) => seal.migration);
   if (migrating.length > 0) {
     const names = migrating.map(({ peer }) => peer.name).join(', ');
     throw new QuorateError('not-ready', `a seal migration is waiting for shares on ${names}`, {
-      hint: 'Resume its ceremony (quorate ceremony records lists it), or start one with quorate migrate-seal. If no migration is intended, restore the previous seal stanza and restart.',
+      hint: 'If quorate began the migration, resume its ceremony: quorate ceremony records lists it. Finish one that was begun by hand with `operator unseal -migrate`. If no migration is intended, restore the previous seal configuration, restart the server and run quorate unseal.',
     });
   }
   const flavours = new Set(answering.flatMap(({ seal }) => (seal === undefined ? [] : [seal.flavour])));
