@@ -120,14 +120,17 @@ async function giveToSealed(
     cluster.namespace === undefined
       ? cluster.peers.filter(({ name }) => task.peers.includes(name))
       : [wholeNamespace({ cluster, signal }, cluster.namespace)];
-  const said = await Promise.all(peers.map((peer) => unsealOne(peer, share)));
+  const sealFailures: QuorateError[] = [];
+  const said = await Promise.all(peers.map((peer) => unsealOne(peer, share, sealFailures)));
   const silent = said.filter(({ answer, why }) => answer === 'unclear' || (answer === 'refused' && why !== OPEN));
   const [first] = silent;
-  if (first !== undefined && silent.length === said.length) throw unanswered(first.peer, first.why ?? '');
+  if (first !== undefined && silent.length === said.length) {
+    throw sealFailures[0] ?? unanswered(first.peer, first.why ?? '');
+  }
   return { said };
 }
 
-async function unsealOne(peer: Peer, share: Share): Promise<Said> {
+async function unsealOne(peer: Peer, share: Share, sealFailures: QuorateError[]): Promise<Said> {
   const refused = { peer: peer.name, request: `POST ${peer.unsealPath}`, answer: 'refused' } as const;
   let seal: SealStatus;
   try {
@@ -142,6 +145,7 @@ async function unsealOne(peer: Peer, share: Share): Promise<Said> {
     return saidOf(operation, await operation.give(share), operation.seal.nonce);
   } catch (error) {
     if (!(error instanceof SealFailure)) throw error;
+    sealFailures.push(error);
     return { ...refused, why: shortened(error.message) };
   }
 }
