@@ -7,6 +7,8 @@ import { trySealEncryption } from '../../rotation/seal-encrypts.ts';
 import type { PeerSurvey } from '../../survey.ts';
 
 const OVERRIDE = 'quorate seal --without-quorum';
+const SEVERAL_HSMS =
+  'A seal with several HSMs needs encrypt_min of them to encrypt, but only its threshold to unseal: quorate hsm doctor shows which answer.';
 
 /**
  * Has the seal of an auto-unseal cluster encrypt a value. Without its HSM or key service, the memory of the unsealed peers
@@ -23,10 +25,14 @@ export async function assertSealAnswers(run: Run, surveys: readonly PeerSurvey[]
   const trial = await tryOn(run, peer);
   if (trial.result === 'encrypts') return peer.name;
   if (trial.result === 'unknown') throw untested(trial.why);
+  const risk =
+    seal?.type === 'quorate-kms'
+      ? `${SEVERAL_HSMS} If too few answer: ${SEAL_FAILURE_HINT} To seal it anyway`
+      : `${SEAL_FAILURE_HINT} To seal it at the risk of losing its data`;
   throw new QuorateError(
     'preflight-failed',
-    `nothing was sealed, because the seal of ${peer.name} does not work and could not unseal it again: ${trial.why}`,
-    { hint: `${SEAL_FAILURE_HINT} To seal it at the risk of losing its data: ${OVERRIDE}` },
+    `nothing was sealed, because the seal of ${peer.name} does not encrypt, and may be unable to unseal it again: ${trial.why}`,
+    { hint: `${risk}: ${OVERRIDE}` },
   );
 }
 
