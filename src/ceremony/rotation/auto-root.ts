@@ -1,4 +1,5 @@
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
+import { SealFailure } from '../../vault/seal-failure.ts';
 import { mayCount } from '../remote/receipt.ts';
 import { receiptsTo } from '../remote/keeping.ts';
 import type { Run, Step } from '../kind.ts';
@@ -71,8 +72,12 @@ async function rotate(run: Run, plan: AutoPlan): Promise<void> {
           await freshSnapshot(run, plan);
         },
         sending: () => recordLastCall(run, leadership),
-        refused: () => run.record({ event: 'last-share.void', operation: 'rotation', reason: 'refused' }),
+        refused: () => recordRefused(run),
       },
+    }).catch(async (error: unknown) => {
+      // The server could not check the shares: they have authorised nothing, and the rotation must not count as begun.
+      if (error instanceof SealFailure) await recordRefused(run);
+      throw error;
     });
     if (outcome.kind !== 'complete' || outcome.made.issued === undefined) return;
     if (outcome.made.issued.shares.length > 0) {
@@ -85,6 +90,9 @@ async function rotate(run: Run, plan: AutoPlan): Promise<void> {
     );
   });
 }
+
+const recordRefused = (run: Run): Promise<void> =>
+  run.record({ event: 'last-share.void', operation: 'rotation', reason: 'refused' });
 
 function settleStep(plan: AutoPlan): Step {
   return {
