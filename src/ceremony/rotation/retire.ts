@@ -61,6 +61,10 @@ function whyNoDrill(roster: Roster | undefined, { threshold }: Pick<Plan, 'thres
   if (roster.threshold > threshold) {
     return `the new threshold (${threshold}) is below the old one (${roster.threshold}): no drill can show that the old shares are dead`;
   }
+  // Only the old threshold of custodians has to attend a rotation.
+  if (roster.threshold < threshold) {
+    return `the servers now take ${threshold} shares, more than the ${roster.threshold} old ones that a rotation needs: there is no drill with the old shares`;
+  }
   return undefined;
 }
 
@@ -68,7 +72,7 @@ async function showOldDead(run: Run, plan: Plan): Promise<void> {
   const drilled = checksOf(currentAttempt(run.events)?.events ?? [], OLD_DEAD).map(({ ok }) => ok);
   if (drilled.includes(true)) return;
   const none = whyNoDrill(run.roster, plan);
-  if (none !== undefined) {
+  if (none !== undefined && drilled.length === 0) {
     await run.record({ event: 'check', code: OLD_DEAD, ok: true, finding: none });
     run.people.say(`  ${none}`);
     return;
