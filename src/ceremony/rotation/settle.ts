@@ -111,7 +111,13 @@ export function warn(run: Run, events: ReturnType<typeof mustBeUnderWay>['events
 function repair(run: Run, plan: Plan): Promise<Live> {
   const opened = { without: 0 };
   const leading: Leading = (work) => withLeader(run, work, () => openAgain(run, plan, opened));
+  let isJustResumed =
+    run.cluster.namespace === undefined && run.events.some(({ event }) => event === 'ceremony.resumed');
   const look = async (): Promise<Live> => {
+    // After a crash of all peers there is no election to wait for.
+    const isAllDown = isJustResumed && !(await areOpen(run, 'one'));
+    isJustResumed = false;
+    if (isAllDown) await openAgain(run, plan, opened);
     const given = await leading((leadership) => {
       opened.without = 0;
       return giveAgain(run, plan, leadership);
