@@ -1,6 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { open } from 'node:fs/promises';
+import { open, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { connect, createSecureContext, type SecureContext } from 'node:tls';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -140,7 +140,8 @@ export async function describeServerFailure(message: string, logFile: string): P
 }
 
 async function lastLines(file: string): Promise<readonly string[]> {
-  const text = await readText(file, 16 << 20).catch(() => '');
+  // readText would refuse the log of a server that is still writing.
+  const text = await readFile(file, 'utf8').catch(() => '');
   const lines = text.split('\n').filter((line) => line.trim() !== '');
   // A server's log must not steer the terminal.
   return lines.slice(-LOG_LINES).map((line) => line.replace(/[\u0000-\u001f\u007f-\u009f]/g, ' ').slice(0, 300));
