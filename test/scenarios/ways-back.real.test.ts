@@ -4,7 +4,6 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { readTracked } from '../structure/source-tree.ts';
 import { initScriptText, peersOf, prepareCeremony } from '../support/ceremony.ts';
 import {
   callPeer,
@@ -15,7 +14,6 @@ import {
   startAll,
   temporaryFolder,
   unsealAll,
-  unsealPeer,
   waitForAll,
   waitForVoters,
 } from '../support/cluster.ts';
@@ -27,19 +25,12 @@ import { describeOn } from '../support/only-on.ts';
 import { quorate } from '../support/quorate.ts';
 import { ceremonyToken, quorumCeremony, rootAccessors } from '../support/quorum.ts';
 import { rosterOf } from '../support/quorum-ceremony.ts';
+import { expectServing, readCommands, readSection } from '../support/recovery-page.ts';
 import { planOf } from '../support/root-token.ts';
 import { leader } from '../support/rotation-faults.ts';
 import { shareFiles } from '../support/sealed.ts';
 import { SERVER, serverBinary } from '../support/server.ts';
 import { waitUntil } from '../support/wait.ts';
-
-/** A section of the manual's page on recovery, by its heading. */
-function sectionOf(heading: string): string {
-  const sections = readTracked('docs/recovery.md').split('\n## ');
-  const section = sections.find((text) => text.startsWith(heading));
-  if (section === undefined) throw new Error(`docs/recovery.md has no section "${heading}"`);
-  return section;
-}
 
 describe('when all root tokens are gone (L10)', () => {
   let live: LiveCluster;
@@ -72,7 +63,7 @@ describe('when all root tokens are gone (L10)', () => {
 
   it('and without that login, the commands of the manual make one from the shares without any token', async () => {
     const { cluster } = live;
-    const section = sectionOf('No root token is left');
+    const section = readSection('No root token is left');
     const active = await leader(live);
     const attempt = await callPeer(cluster, active, 'GET', 'sys/generate-root/attempt');
     expect(attempt.status).toBe({ 'openbao': 405, 'vault': 403, 'vault-1.21': 200 }[SERVER]);
@@ -96,7 +87,7 @@ describe('when all root tokens are gone (L10)', () => {
       'the endpoint is open',
       async () => (await callPeer(cluster, asked, 'GET', 'sys/generate-root/attempt')).status === 200,
     );
-    const [start = '', give = '', decode = ''] = section.split('```')[1]?.replace('sh\n', '').split('\n\n') ?? [];
+    const [start = '', give = '', decode = ''] = section.split('```')[3]?.replace('sh\n', '').split('\n\n') ?? [];
     const { address = '' } = cluster.peers[asked] ?? {};
     const typed = async (command: string, values: Readonly<Record<string, string>> = {}): Promise<unknown> => {
       const here = command
@@ -212,7 +203,7 @@ it('a server that lost its disk joins again with the commands of the manual', as
   await startAll(cluster);
   const given = ['--config', cluster.configFile, ...(await shareFiles(folder, live.shares.slice(0, 2)))];
   const [others = '', joins = '', last = ''] =
-    sectionOf('A server lost its disk').split('```')[1]?.split('\n').slice(1) ?? [];
+    readSection('A server lost its disk').split('```')[1]?.split('\n').slice(1) ?? [];
   const words = (line: string): string[] => line.replace(/ #.*/, '').split(' ').slice(1);
 
   const first = await quorate([...words(others), ...given], { cwd: folder });
@@ -227,17 +218,32 @@ it('a server that lost its disk joins again with the commands of the manual', as
   expect(opened.status, opened.stderr).toBe(0);
   await waitForAll(cluster, 'is unsealed', (status) => status['sealed'] === false);
   await waitForVoters(live);
+  await expectServing(live);
 });
 
 it('the only disk that is left of three leads again with the peers.json of the manual', async () => {
   const live = await initialisedCluster({ peers: 3, voters: true });
   const { cluster } = live;
-  for (const index of [0, 1, 2]) await cluster.kill(index);
+  const cwd = await temporaryFolder();
+  const run = (...args: readonly string[]): ReturnType<typeof quorate> =>
+    quorate([...args, '--config', cluster.configFile], { cwd });
+  const shares = await shareFiles(cwd, live.shares.slice(0, 2));
+  for (const index of [0, 2]) {
+    await cluster.kill(index);
+    await cluster.wipe(index);
+  }
+  await waitUntil('the status names the section', async () =>
+    (await run('status', '--format', 'json')).stdout.includes('Raft has lost its quorum'),
+  );
+
+  await cluster.kill(1);
+  const section = readSection('Raft has lost its quorum');
   const { name = '', folder = '', clusterPort = 0 } = cluster.peers[1] ?? {};
-  const [, json = ''] = /```json\n(.*?)```/s.exec(readTracked('docs/recovery.md')) ?? [];
+  const [, json = ''] = /```json\n(.*?)```/s.exec(section) ?? [];
   const own = json.replace('vault-2.example:8201', `127.0.0.1:${clusterPort}`).replace('vault-2', name);
   await writeFile(join(folder, 'data', 'raft', 'peers.json'), own);
   await cluster.start(1);
-  await unsealPeer(live, 1);
-  expect(await waitUntil('it leads', async () => (await leaderIndex(cluster)) === 1)).toBe(true);
+  const [unseal = []] = readCommands(section, { 'vault-2': name });
+  expect((await run(...unseal, ...shares)).status).toBe(0);
+  await expectServing(live);
 });

@@ -22,6 +22,12 @@ export const reportingVersion =
   (request) =>
     /^GET sys\/(?:seal-status|health)$/.test(request) ? edited((body) => ({ ...body, version })) : undefined;
 
+/** A server whose clock stands at `seconds` since 1970. */
+export const reportingTime =
+  (seconds: number): Watcher =>
+  (request) =>
+    request === 'GET sys/health' ? edited((body) => ({ ...body, server_time_utc: seconds })) : undefined;
+
 /** OpenBao before 2.6, by its source: it names `build_date`, and lacks the paths that came later. */
 export function olderOpenBao(version: '2.3.1' | '2.5.1'): Watcher {
   const lacks = version === '2.3.1' ? /sys\/(?:rotate\/|generate-root-token)/ : /sys\/generate-root-token/;

@@ -4,6 +4,7 @@ import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { sharedCluster, temporaryFolder } from '../../support/cluster.ts';
 import { formsOf, lastRecord, layDesk, rosterOf } from '../../support/desk.ts';
 import { errorCode, quorate } from '../../support/quorate.ts';
+import { expectServing } from '../../support/recovery-page.ts';
 import { OPEN, SEALED, sealAgain, standings } from '../../support/sealed.ts';
 import type { TestTerminal } from '../../support/terminal.ts';
 import { asks, typeQuorate, typeShare } from '../../support/typing.ts';
@@ -239,5 +240,6 @@ describe('quorate unseal at a terminal', () => {
     expect((await terminal.exit).code).toBe(0);
     expect((await standings(shared()))[0]).toEqual(OPEN);
     expectNothingOf(terminal, ...shared().shares);
+    await expectServing(shared());
   });
 });
