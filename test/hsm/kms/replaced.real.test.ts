@@ -26,6 +26,7 @@ import {
   waitForLog,
   waitUnsealed,
 } from '../../support/kms.ts';
+import { expectServing } from '../../support/recovery-page.ts';
 import { softHsm, type SoftHsm, type SoftToken } from '../../support/softhsm.ts';
 import { waitUntil } from '../../support/wait.ts';
 
@@ -126,6 +127,7 @@ describe('a server of which an HSM is replaced by another of the same name', () 
     });
     const done = await ask('update', { nonce: at(attempt, 'data', 'nonce'), key: at(init, 'recovery_keys', 0) });
     expect([done.status, at(done.body, 'data', 'complete')]).toEqual([200, true]);
+    await expectServing({ cluster, rootToken: rootToken() });
     await cluster.stop();
   });
 });
