@@ -2,6 +2,7 @@ import { defined } from '../../core/defined.ts';
 import { ERROR_CODES, EXIT, QuorateError } from '../../core/errors.ts';
 import { diagnoseCluster } from '../cluster/diagnosis.ts';
 import { reportPlaintext } from '../preflight.ts';
+import { diagnoseReplication } from '../cluster/replication.ts';
 import { clockSkew, isOpen, isRemoved, type PeerSurvey, surveyPeers } from '../survey.ts';
 import { named } from '../unseal/target.ts';
 import { fittedTable, wrapLines } from '../../core/layout.ts';
@@ -29,6 +30,7 @@ export const command = defineCommand({
     const remarks = [
       ...diagnoseCluster(surveys, { isWhole: config?.peers.length === peers.length }),
       ...reportPlaintext(peers).map(({ code, finding }) => ({ code, text: finding })),
+      ...(await diagnoseReplication(surveys, context.signal)),
     ];
     const result = {
       cluster: name,
