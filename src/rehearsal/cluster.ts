@@ -42,6 +42,8 @@ export interface ClusterOptions {
    * after, and never answers the next unseal.
    */
   readonly joins?: boolean;
+  /** Whether a snapshot will be restored into it. Peers then take up to 20 s longer to become voters. */
+  readonly restores?: boolean;
   /** Variables for the servers, besides PATH and HOME: they get no other. */
   readonly environment?: Readonly<Record<string, string>>;
   /** Called with the folder once it is there: what has to lie in it before a server starts, and what follows from that. */
@@ -88,6 +90,7 @@ export async function startCluster(given: ClusterOptions): Promise<ThrowawayClus
         seal: options.seal ?? '',
         extra: options.extra ?? '',
         listener: options.listener ?? '',
+        restores: options.restores ?? false,
       };
       // On one CPU, OpenBao can hang in its init while it looks for others (docs/server-behaviour.md, L7).
       await configure(folder, places, { ...settings, joining: options.joins === false ? [] : names.slice(1) });

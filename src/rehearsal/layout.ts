@@ -105,6 +105,7 @@ interface ServerConfigOptions {
   readonly seal: string;
   readonly extra: string;
   readonly listener: string;
+  readonly restores: boolean;
   /** Those that look for the others by themselves until they have joined them. */
   readonly joining: readonly string[];
 }
@@ -120,8 +121,8 @@ export const PEER_FILES = {
 } as const;
 
 /**
- * Promotes a peer to a voter seconds after it joined. A single peer keeps the default intervals, because each run of
- * autopilot can deadlock Vault's restore of a snapshot (docs/server-behaviour.md, L13).
+ * Promotes a peer to a voter seconds after it joined. A single peer, and a cluster that restores snapshots, keep the
+ * default intervals, because each run of autopilot can deadlock Vault's restore (docs/server-behaviour.md, L13).
  */
 const FAST_AUTOPILOT = `  autopilot_reconcile_interval = "200ms"
   autopilot_update_interval = "100ms"
@@ -150,7 +151,7 @@ storage "raft" {
   path = "${PEER_FILES.data}"
   node_id = "${own.name}"
   performance_multiplier = "1"
-${others.length > 0 ? FAST_AUTOPILOT : ''}${options.joining.includes(own.name) ? others.map(retryJoin).join('') : ''}}
+${others.length > 0 && !options.restores ? FAST_AUTOPILOT : ''}${options.joining.includes(own.name) ? others.map(retryJoin).join('') : ''}}
 ${options.audit && options.flavour === 'openbao' ? audit() : ''}
 ${options.seal}
 ${options.extra}

@@ -80,7 +80,9 @@ export async function rehearse(options: RehearsalOptions): Promise<Rehearsal> {
   let made: MadeUpCustodians | undefined;
   let kept = false;
   try {
-    cluster = await startCluster({ ...server, folder: directory, signal, prepare });
+    const restores =
+      server.flavour === 'vault' && ['recover', 'restore-snapshot'].includes(agenda.ceremony?.ceremony ?? '');
+    cluster = await startCluster({ ...server, folder: directory, signal, prepare, restores });
     const folder = join(directory, 'people');
     made = await createCustodians({ folder, names: namesOf(agenda), run: programs.run, signal });
     const rehearsal = await live(options, cluster, made.people, seals);

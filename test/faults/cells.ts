@@ -1,6 +1,14 @@
 /** The ceremonies and the faults that are played against each other. */
 
-export const KINDS = ['init', 'unseal', 'rotate-root-key', 'rotate-recovery-key', 'root-token'] as const;
+export const KINDS = [
+  'init',
+  'unseal',
+  'rotate-root-key',
+  'rotate-recovery-key',
+  'root-token',
+  'restart',
+  'restore-snapshot',
+] as const;
 export type Kind = (typeof KINDS)[number];
 
 export const FAULTS = [
@@ -45,6 +53,8 @@ export const CALLS: Readonly<Record<Kind, Readonly<Record<1 | 3, number>>>> = {
   'rotate-root-key': { 1: 16, 3: 16 },
   'rotate-recovery-key': { 1: 19, 3: 19 },
   'root-token': { 1: 8, 3: 8 },
+  'restart': { 1: 9, 3: 14 },
+  'restore-snapshot': { 1: 2, 3: 2 },
 };
 
 /** Calls that change nothing, whatever their method says. */

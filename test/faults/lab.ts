@@ -23,6 +23,7 @@ import { madeUpCustodians } from '../support/custodians.ts';
 import { type CuttingProxy, startCuttingProxy, type Watcher } from '../support/cutting-proxy.ts';
 import { type GnupgHome, gnupgHome } from '../support/gnupg.ts';
 import { at } from '../support/http.ts';
+import { asRoot } from '../support/operations.ts';
 import { ceremonyToken } from '../support/quorum.ts';
 import { rosterOf } from '../support/rotation.ts';
 import { waitUntil } from '../support/wait.ts';
@@ -36,6 +37,8 @@ const ADMINISTRATOR = 'Erin';
 export const CLUSTER = 'test';
 export const WITNESS = 'quorate/data/witness';
 
+const RESTORE_POLICY = 'path "sys/storage/raft/snapshot" { capabilities = ["update"] }';
+
 /** How many shares there are, and how many of them open it. */
 export interface Size {
   readonly shares: number;
@@ -46,6 +49,7 @@ export interface LabOptions {
   readonly peers: number;
   /** A seal of its own: the people hold recovery shares. */
   readonly seal?: string;
+  readonly restores?: boolean;
 }
 
 /** People with keys, and one GnuPG home with all of them, as if everybody's cards were at one machine. */
@@ -101,8 +105,8 @@ export class Lab {
   }
 
   /** Uninitialised: `start` goes on. */
-  static async open({ peers, seal }: LabOptions, crew: Crew): Promise<Lab> {
-    const cluster = await freshCluster({ peers, ...defined({ seal }) });
+  static async open({ peers, seal, restores = false }: LabOptions, crew: Crew): Promise<Lab> {
+    const cluster = await freshCluster({ peers, restores, ...defined({ seal }) });
     const desk = await mkdtemp(join(await temporaryFolder(), 'desk-'));
     const holder: { lab?: Lab } = {};
     const watcher: Watcher = (request) => holder.lab?.watcher(request);
@@ -149,9 +153,10 @@ export class Lab {
     const live = this.live();
     await ceremonyToken(live);
     const leader = await this.leader();
+    await asRoot(live, 'PUT', 'sys/policies/acl/restore', { policy: RESTORE_POLICY });
     const created = await callPeer(this.cluster, leader, 'POST', 'auth/token/create', {
       token: this.rootToken,
-      body: { policies: ['ceremony'], ttl: '20h' },
+      body: { policies: ['ceremony', 'restore'], ttl: '20h' },
     });
     await writeFile(join(this.desk, 'token'), String(at(created.body, 'auth', 'client_token')), { mode: 0o600 });
     await writeFile(join(this.desk, 'roster.yaml'), renderRoster(await rosterOf(live, HOLDERS)));

@@ -175,7 +175,8 @@ class Labs {
 
   async get(job: Job): Promise<{ readonly lab: Lab; readonly judge: Judge }> {
     const seal = job.cell.kind === 'rotate-recovery-key' ? await autoSeal('one') : undefined;
-    const lab = this.#labs.get(keyOf(job)) ?? (await Lab.open({ peers: job.peers, ...defined({ seal }) }, this.#crew));
+    const options = { peers: job.peers, restores: job.cell.kind === 'restore-snapshot', ...defined({ seal }) };
+    const lab = this.#labs.get(keyOf(job)) ?? (await Lab.open(options, this.#crew));
     this.#labs.set(keyOf(job), lab);
     const judge = this.#judges.get(seal ?? '') ?? (await Judge.open(seal));
     this.#judges.set(seal ?? '', judge);
@@ -196,6 +197,6 @@ class Labs {
 
 /** Which jobs play on the same cluster. */
 function keyOf({ cell, peers }: Job): string {
-  const use = cell.kind === 'rotate-recovery-key' ? cell.kind : 'shares';
+  const use = ['rotate-recovery-key', 'restore-snapshot'].includes(cell.kind) ? cell.kind : 'shares';
   return `${use} ${peers}`;
 }

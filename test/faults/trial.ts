@@ -10,6 +10,7 @@ import { planOf } from '../support/root-token.ts';
 import { eventsOf } from '../support/completion.ts';
 import { at } from '../support/http.ts';
 import { FLAVOUR, PATHS } from '../support/server.ts';
+import { saveWithServerCli } from '../support/snapshots.ts';
 import { waitUntil } from '../support/wait.ts';
 import type { Fault, Kind, Verdict } from './cells.ts';
 import type { Judge, ShareList } from './judge.ts';
@@ -38,6 +39,7 @@ export interface Outcome {
   readonly detail?: string;
 }
 
+const ISSUING = new Set<Kind>(['init', 'rotate-root-key', 'rotate-recovery-key']);
 const SITTINGS = 10;
 /** Within this a cluster must be repaired. */
 export const REPAIR_LIMIT = 300;
@@ -104,7 +106,7 @@ export async function play(
     await strike.over();
     const records = (await lab.records()).slice(known).filter((name) => name.includes(`-${kind}-`));
     const fresh = await lab.issued(records.at(-1) ?? '').catch(() => new Map<string, string>());
-    const changed = !gaveUp && !recovered && kind !== 'unseal' && kind !== 'root-token';
+    const changed = !gaveUp && !recovered && ISSUING.has(kind);
     const old = lab.threshold;
     if (changed) lab.threshold = size.threshold;
     const wrong = await disagrees(
@@ -148,6 +150,13 @@ async function prepare(lab: Lab, kind: Kind, size: Size): Promise<readonly strin
     await reseal(lab.live());
     return ['unseal'];
   }
+  if (kind === 'restart') return ['restart'];
+  if (kind === 'restore-snapshot') {
+    const [file, { witness }] = [await saveWithServerCli(lab.live()), lab];
+    await lab.write('after the snapshot');
+    lab.witness = witness;
+    return ['snapshot', 'restore', file, '--in-place', '--yes'];
+  }
   const script =
     kind === 'root-token' ? planOf() : { ceremony: kind, ...size, custodians: lab.custodians(size.shares) };
   return ['ceremony', 'run', await lab.script(kind, script)];
@@ -184,7 +193,7 @@ async function liveBy(lab: Lab, record: string | undefined): Promise<string | un
 
 /** Nothing has begun to take effect, and nothing is under way: people may as well go home. */
 async function isUntouched(lab: Lab, kind: Kind, record: string | undefined): Promise<boolean> {
-  if (kind === 'init' || kind === 'unseal') return false;
+  if (['init', 'unseal', 'restart', 'restore-snapshot'].includes(kind)) return false;
   // From the last call on nobody leaves before they are told which shares are live.
   if (record !== undefined && currentAttempt(await eventsOf(join(lab.desk, record)))?.lastCallSent === true)
     return false;

@@ -59,7 +59,7 @@ it('names only commands and options that exist, in every message', async () => {
 it.each([
   ['Run quorate unseal --peer VALUE --force.', ['quorate unseal has no option --force']],
   ['Then: quorate ceremony continue DIR', ['no command ceremony continue']],
-  ['Use `quorate restart`.', ['no command restart']],
+  ['Use `quorate reboot`.', ['no command reboot']],
   ['quorate then asks again; quorate status shows why.', []],
 ])('checks the hint %j', async (text, problems) => {
   expect(await findProblems(text)).toEqual(problems);

@@ -10,6 +10,19 @@ const TESTS: Readonly<Record<string, readonly [file: string, title: string, proo
   'unseal.md': [PAGE, 'is unsealed when all servers are sealed'],
   '#a-server-lost-its-disk': [WAYS_BACK, 'a server that lost its disk joins again with the commands of the manual'],
   '#raft-has-lost-its-quorum': [WAYS_BACK, 'the only disk that is left of three leads again with the peers.json'],
+  'snapshots.md#onto-empty-servers': [
+    'test/ceremony/commands/snapshot/restore.real.test.ts',
+    'restores a snapshot of another tool from before a rotation',
+  ],
+  'snapshots.md#in-place': [
+    'test/ceremony/commands/snapshot/in-place.real.test.ts',
+    'restores with the rules of the manual',
+  ],
+  'restart.md#when-a-peer-does-not-come-back': [
+    'test/ceremony/commands/upgrade.real.test.ts',
+    'upgrades from the previous release under a steady writer',
+    'writes.lost',
+  ],
   '#an-interrupted-ceremony': [PAGE, 'finishes a ceremony after quorate crashed'],
   '#a-check-fails-and-there-is-no-time': [PAGE, 'goes on after a failed check that is accepted'],
   '#another-operation-is-under-way': [PAGE, 'cancels an abandoned operation at a terminal'],

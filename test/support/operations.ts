@@ -37,7 +37,10 @@ interface DeskOptions {
   readonly env?: Readonly<Record<string, string>>;
 }
 
-export async function readRoster(live: LiveCluster, more: Partial<Parameters<typeof rosterOf>[1]> = {}): Promise<Roster> {
+export async function readRoster(
+  live: LiveCluster,
+  more: Partial<Parameters<typeof rosterOf>[1]> = {},
+): Promise<Roster> {
   const { body } = await callPeer(live.cluster, await leader(live), 'GET', 'sys/seal-status');
   const options = { cluster: 'prod', clusterId: String(at(body, 'cluster_id')), threshold: live.threshold, ...more };
   return { ...rosterOf(live.shares, options), seal: at(body, 'recovery_seal') === true ? 'recovery' : 'shamir' };
@@ -88,7 +91,7 @@ const CLIENT = `require('node:http').get({ socketPath: process.argv[2], path: '/
  * for it, and exits with status 7 if it throws.
  */
 export async function serveRestarts(
-  cluster: ThrowawayCluster,
+  cluster: { readonly peers: readonly { readonly name: string }[]; restart(index: number): Promise<void> },
   restart: (index: number) => Promise<void> = (index) => cluster.restart(index),
 ): Promise<string> {
   const folder = await temporaryFolder();
@@ -101,9 +104,13 @@ export async function serveRestarts(
   await once(server.listen(join(folder, 'socket')), 'listening');
   atThisEnd(() => server.close());
   await writeFile(join(folder, 'client.cjs'), CLIENT);
-  await writeFile(join(folder, 'restart'), `#!/bin/sh\nexec '${process.execPath}' '${folder}/client.cjs' '${folder}/socket'\n`, {
-    mode: 0o700,
-  });
+  await writeFile(
+    join(folder, 'restart'),
+    `#!/bin/sh\nexec '${process.execPath}' '${folder}/client.cjs' '${folder}/socket'\n`,
+    {
+      mode: 0o700,
+    },
+  );
   return join(folder, 'restart');
 }
 

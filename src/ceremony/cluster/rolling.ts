@@ -12,7 +12,7 @@ import { VOTERS, votersHealthy } from '../rotation/voters.ts';
 /* The gates of every ceremony that takes the peers of a serving cluster down one at a time. */
 
 /** The time in which a restarted peer has to catch up, on a busy machine too. */
-const CATCH_UP_TIMEOUT_MS = 60_000;
+export const CATCH_UP_TIMEOUT_MS = 60_000;
 /** Autopilot reports a stopped or sealed peer as healthy for this long (OpenBao 2.7.2, Vault 2.0.1). */
 const AUTOPILOT_LAG_MS = 10_000;
 const REQUEST_TIMEOUT_MS = 5000;

@@ -11,7 +11,7 @@ export const command = defineCommand({
       description: 'a shell command that restarts $QUORATE_PEER at $QUORATE_PEER_HOST (default: ask an operator)',
     },
     'to-version': { value: 'VERSION', description: 'an upgrade: every peer must come back with this version' },
-    'peer': { value: 'NAME', repeat: true, description: 'restart only this peer (default: all)' },
+    'only': { value: 'PEER', repeat: true, description: 'restart only this peer (default: all)' },
     'timeout': { value: 'SECONDS', description: 'how long a peer may take to come back (default: 300)' },
     ...wholeClusterOptions,
   },
@@ -28,7 +28,7 @@ export const command = defineCommand({
     const flags = {
       'restart-command': values['restart-command'],
       'to-version': values['to-version']?.replace(/^v/, ''),
-      'peers': values.peer,
+      'peers': values.only,
       'timeout-seconds': values.timeout === undefined ? undefined : Number(values.timeout),
     };
     if (values.timeout !== undefined && !/^\d+$/.test(values.timeout)) {

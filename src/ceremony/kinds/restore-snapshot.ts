@@ -7,7 +7,7 @@ import { readLock, releaseLock } from '../lock.ts';
 import { HeldShares } from '../quorum/held-shares.ts';
 import { linesOf, openingOf } from '../record/events.ts';
 import { participantFaults } from '../script.ts';
-import { chooseSnapshot, recordChoice, recordedChoice, resumeChoice } from '../snapshot/choice.ts';
+import { chooseSnapshot, recordChoice, recordedChoice, resumeChoice, snapshotShares } from '../snapshot/choice.ts';
 import { checkOldCluster } from '../snapshot/old-cluster.ts';
 import { surveyCluster } from '../survey.ts';
 import { inPlaceSteps } from './restore-snapshot/in-place.ts';
@@ -54,12 +54,17 @@ function createPlan(script: RestoreSnapshotScript, held: HeldShares): RestorePla
     peer: script.peer,
     restartCommand: script['restart-command'],
     allowsNewServers: true,
-    sharesName: "the snapshot's shares",
     held,
     async source(run) {
       const { snapshot, roster } = await resumeChoice(run, script);
       const clusterId = snapshot.manifest?.['cluster-id'] ?? roster?.['cluster-id'];
-      return { ...snapshot, roster, clusterId, opensItself: snapshot.seal !== 'shamir' };
+      return {
+        ...snapshot,
+        roster,
+        set: snapshotShares(run, roster),
+        clusterId,
+        opensItself: snapshot.seal !== 'shamir',
+      };
     },
   };
 }

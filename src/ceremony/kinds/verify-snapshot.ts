@@ -7,10 +7,16 @@ import { counted } from '../../core/layout.ts';
 import { failed, type Finding, isAccepted, passed } from '../findings.ts';
 import type { Kind, PreflightRun, Run } from '../kind.ts';
 import { HeldShares } from '../quorum/held-shares.ts';
-import { presentShares } from '../quorum/share-set.ts';
 import { checksOf } from '../record/events.ts';
 import { COMMON, filePath, participantFaults } from '../script.ts';
-import { chooseSnapshot, describeChoice, recordChoice, resumeChoice, SNAPSHOT_ENTRIES } from '../snapshot/choice.ts';
+import {
+  chooseSnapshot,
+  describeChoice,
+  recordChoice,
+  resumeChoice,
+  SNAPSHOT_ENTRIES,
+  snapshotShares,
+} from '../snapshot/choice.ts';
 import type { SnapshotFile } from '../snapshot/load.ts';
 import { type ReadBack, readEveryEntry } from '../snapshot/read-back.ts';
 import { checkTemporaryServer, withOpenSnapshot } from '../snapshot/recovery-mode.ts';
@@ -124,7 +130,7 @@ async function openAndRead(run: Run, script: VerifySnapshotScript): Promise<void
     snapshot,
     flavour: script.server ?? snapshot.flavour,
     seal: file === undefined ? undefined : { configFile: resolve(run.scriptFolder, file), variables },
-    set: presentShares(roster === undefined ? {} : { roster }, "the snapshot's shares"),
+    set: snapshotShares(run, roster),
     held,
   };
   try {
@@ -151,7 +157,10 @@ async function recordResult(run: Run, { digest, entries }: SnapshotFile, result:
     ? `${counts.decrypted} entries were decrypted; ${counts.internal} are the server's own keys and locks${sealed}`
     : `${unread} of the snapshot's ${entries} entries cannot be read`;
   await run.record({ event: 'check', code: READABLE, ok, finding, facts: { digest, ...counts } });
-  if (ok) return run.people.say(`  ${finding}`);
+  if (ok) {
+    run.people.say(`  ${finding}`);
+    return;
+  }
   throw new QuorateError('snapshot-invalid', finding, {
     faults: failures.map((message) => ({ message })),
     hint: 'The checksums match, so the cluster had these entries when the snapshot was taken. Verify an older snapshot too.',

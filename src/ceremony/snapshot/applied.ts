@@ -66,7 +66,7 @@ export async function appliesSnapshot(
 }
 
 /** A deadlocked Vault cannot be told from a busy one by its API (docs/server-behaviour.md, L13). */
-function describeSilence({ name }: Peer): string {
+export function describeSilence({ name }: Peer): string {
   return (
     `${name} is not responding. A large snapshot takes time, so check its log. If the last step there is ` +
     '"stopping raft active node", the server is deadlocked: stop it with SIGKILL. If it is not running, start it ' +

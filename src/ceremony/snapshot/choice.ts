@@ -3,6 +3,7 @@ import * as v from 'valibot';
 import { QuorateError } from '../../core/errors.ts';
 import { minuteOf } from '../../core/layout.ts';
 import type { PreflightRun, Run } from '../kind.ts';
+import type { ShareSet } from '../quorum/share-set.ts';
 import { checksOf } from '../record/events.ts';
 import { loadRoster } from '../roster/roster.ts';
 import type { Roster } from '../roster/schema.ts';
@@ -73,6 +74,12 @@ export async function chooseSnapshot(
   });
   // New machines may have another name in quorate.yaml.
   return { snapshot, roster: roster && { ...roster, cluster: run.cluster.name } };
+}
+
+/** Returns the snapshot's shares as custodians are asked for them. */
+export function snapshotShares(run: Pick<Run, 'roster'>, roster: Roster | undefined): ShareSet {
+  if (roster === undefined) return { name: 'the shares' };
+  return { name: roster.generation < (run.roster?.generation ?? 0) ? 'the old shares' : 'the shares', roster };
 }
 
 export function describeChoice({ snapshot, roster }: ChosenSnapshot): string {

@@ -9,7 +9,7 @@ export interface StorageEntry {
 /** Far above Raft's `max_entry_size`, which is 1 MiB by default. It bounds the memory that a damaged length can claim. */
 export const MAX_ENTRY_BYTES = 256 << 20;
 const MAX_LENGTH_BYTES = 5;
-const UTF8 = new TextDecoder();
+const UTF8 = new TextDecoder('utf-8', { ignoreBOM: true });
 
 /** Splits the `state.bin` of a Raft snapshot: protobuf messages {1: key, 2: value}, each after its length as a varint. */
 export class EntrySplitter {

@@ -34,10 +34,9 @@ export async function checkOldCluster(
     ...(manifest?.addresses ?? []).filter((address) => !current.has(address)),
   ];
   const replaced = surveys.filter(({ state }) => state === 'sealed' || state === 'uninitialised');
+  // A pod's name proves nothing: the old pods may run under the same names in another Kubernetes cluster.
   const isReplaced = ({ host }: Endpoint): boolean =>
-    replaced.some(({ peer }) =>
-      peer.settings.pod === undefined ? parseEndpoint(peer.address)?.host === host : host.split('.')[0] === peer.name,
-    );
+    replaced.some(({ peer }) => peer.settings.pod === undefined && parseEndpoint(peer.address)?.host === host);
   // This machine's own network says nothing about the servers behind a proxy or in Kubernetes.
   const isDirect = peers.every(({ settings }) => settings.proxy === undefined && settings.pod === undefined);
   const results = await Promise.all(

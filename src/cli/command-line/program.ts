@@ -21,7 +21,10 @@ export function programOf(
 ): Program {
   const program = new Program('quorate');
   program
-    .description('Key ceremonies, HSM seals, credentials and MPC shares for OpenBao and Vault.')
+    .description(
+      'Key ceremonies, HSM seals, credentials and MPC shares for OpenBao and Vault.\n' +
+        'Every command also takes --format table|json|yaml and --config FILE.',
+    )
     .version(`quorate ${version}`, '-V, --version', 'print the version')
     // A name is followed by the options of what it names, and after -- by those of another program.
     .enablePositionalOptions()
@@ -34,11 +37,7 @@ export function programOf(
     })
     .configureHelp({ subcommandTerm: (verb) => verb.name() })
     .commandsGroup('Other:')
-    .helpCommand('help [command...]', 'Explain a command')
-    .addHelpText(
-      'after',
-      '\nEvery command also takes --format table|json|yaml for how the result is printed,\nand --config FILE for another quorate.yaml.',
-    );
+    .helpCommand('help [command...]', 'Explain a command');
   addCommonOptions(program);
   addNames(program, table, reader);
   return program;

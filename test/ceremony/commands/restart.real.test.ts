@@ -2,6 +2,7 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { checksOf } from '../../../src/ceremony/record/events.ts';
+import { administrate, expectNothingOf, handIn, invitationTo, joinWith, layApart } from '../../support/apart.ts';
 import { keyService, transitSeal } from '../../support/auto-seal.ts';
 import { autoUnsealed } from '../../support/auto-unseal.ts';
 import { initialisedCluster, type LiveCluster, startAll, unsealAll, waitForVoters } from '../../support/cluster.ts';
@@ -18,6 +19,7 @@ import { errorCode, startQuorate } from '../../support/quorate.ts';
 import { leader } from '../../support/rotation-faults.ts';
 import { OPEN, SEALED, standings } from '../../support/sealed.ts';
 import { whileWriting } from '../../support/steady-writer.ts';
+import { ticketFor } from '../../support/tickets.ts';
 import { whyUnsafeToStop } from '../../support/upgrade.ts';
 
 describe('quorate restart, with unseal shares', () => {
@@ -101,11 +103,25 @@ describe('quorate restart, with unseal shares', () => {
 
   it('gives the command the peer, and no token', async () => {
     const line = 'env > seen; exit 1';
-    const ended = await desk.run('restart', '--restart-command', line, '--peer', 'peer-2', ...desk.shares);
+    const ended = await desk.run('restart', '--restart-command', line, '--only', 'peer-2', ...desk.shares);
     expect(errorCode(ended), ended.stderr).toBe('program-failed');
     const seen = await readFile(join(desk.folder, 'seen'), 'utf8');
     expect(seen.split('\n')).toEqual(expect.arrayContaining(['QUORATE_PEER=peer-2', 'QUORATE_PEER_HOST=127.0.0.1']));
     expect(seen).not.toContain(desk.env['VAULT_TOKEN']);
+  });
+
+  it('has remote custodians prove their shares, and unseal the restarted peer themselves', async () => {
+    const apart = await layApart(live);
+    const standby = ((await leader(live)) + 1) % 3;
+    const terminal = administrate(apart, 'restart', ...command, '--only', `peer-${standby + 1}`);
+    const present = apart.people.slice(0, 2);
+    const drill = await invitationTo(apart, 'prove');
+    for (const one of present) await handIn(apart, await joinWith(one, drill, '--ticket', await ticketFor(apart, one)));
+    const unseal = await invitationTo(apart, 'standbys');
+    for (const one of present) await handIn(apart, await joinWith(one, unseal));
+    expect((await terminal.exit).code, terminal.screen()).toBe(0);
+    expect([restarted, await standings(live)]).toEqual([[standby], [OPEN, OPEN, OPEN]]);
+    expectNothingOf(terminal, ...live.shares);
   });
 
   it('stops no peer if the shares match the roster but were rotated since', async () => {
@@ -144,6 +160,9 @@ describe('quorate restart, with auto-unseal', () => {
     await keys.allow(key, 'encrypt', 'decrypt');
     const resumed = await desk.resume();
     expect(resumed.status, resumed.stderr).toBe(0);
-    expect([restarted.toSorted(), await standings(live)]).toEqual([[0, 1, 2], [OPEN, OPEN, OPEN]]);
+    expect([restarted.toSorted(), await standings(live)]).toEqual([
+      [0, 1, 2],
+      [OPEN, OPEN, OPEN],
+    ]);
   });
 });

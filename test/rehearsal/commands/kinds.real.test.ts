@@ -57,6 +57,18 @@ describe('a rehearsal', { concurrent: true }, () => {
   });
 });
 
+it("runs neither a script's restart command nor its upgrade", async () => {
+  const real = { 'restart-command': `touch ${folder}/ran`, 'to-version': '99.0.0' };
+  const { record } = await rehearse(renderYaml({ ceremony: 'restart', title: 'Upgrade', cluster: 'prod', ...real }));
+  const restarts = (await eventsOf(record)).filter((one) => one.event === 'check' && one.code === 'restarted');
+  expect([restarts.length, (await readdir(folder)).includes('ran')]).toEqual([3, false]);
+});
+
+it('rehearses a restore in place', async () => {
+  const script = { 'ceremony': 'restore-snapshot', 'title': 'Back', 'cluster': 'prod', 'file': 'a', 'in-place': true };
+  expect(await rehearse(renderYaml(script))).toMatchObject({ verified: true });
+});
+
 it('refuses a restore-share script, and points to the wallet scenario', async () => {
   await writeFile(join(folder, 'restore.yaml'), (await readTemplate('restore-share')).text);
   const ended = await quorate(['rehearse', 'restore.yaml'], { cwd: folder, env });

@@ -15,6 +15,7 @@ import { temporaryFolder } from '../../support/cluster.ts';
 import { at } from '../../support/http.ts';
 import { type Kubernetes, startKubernetes } from '../../support/kubernetes/cluster.ts';
 import { Release, SELECTOR } from '../../support/kubernetes/release.ts';
+import { serveRestarts } from '../../support/operations.ts';
 import { processesNaming } from '../../support/processes.ts';
 import { type Ended, errorCode, type Running, startQuorate } from '../../support/quorate.ts';
 import { FLAVOUR, SERVER } from '../../support/server.ts';
@@ -228,6 +229,27 @@ describe(`three ${SERVER} pods with TLS`, () => {
   it('unseals the recreated pod', async () => {
     await succeed(cwd, `unseal ${giveShares(shareFiles)}`);
     expect(countOpen(await readStatus(cwd))).toBe(3);
+  });
+
+  it('restarts the pods one at a time, and saves a snapshot of them', async () => {
+    const recreated: string[] = [];
+    const command = await serveRestarts({
+      peers: PODS.map((name) => ({ name })),
+      async restart(index) {
+        const pod = PODS[index] ?? '';
+        await release.deletePod(pod);
+        await release.createPod(pod);
+        await release.startPod(pod);
+        recreated.push(pod);
+      },
+    });
+    await waitUntil(
+      'the cluster passes the checks',
+      async () => (await run(cwd, `drill ${giveShares(shareFiles)}`)).status === 0,
+    );
+    await succeed(cwd, `restart --restart-command ${command} ${giveShares(shareFiles)}`);
+    expect([recreated.toSorted(), countOpen(await readStatus(cwd))]).toEqual([PODS, 3]);
+    await succeed(cwd, 'snapshot save backups');
   });
 
   it('reports a join that fails', async () => {

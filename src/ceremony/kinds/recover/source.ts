@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto';
 import { basename, resolve } from 'node:path';
+import { defined } from '../../../core/defined.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import type { Run, Step } from '../../kind.ts';
 import { linesOf } from '../../record/events.ts';
@@ -41,11 +42,11 @@ export function recoveryPlan(script: RecoverScript): RestorePlan {
   return {
     peer: script.peer,
     allowsNewServers: false,
-    sharesName: 'the old shares',
     async source(run) {
       const rotation = await failedRotation(run, script);
       const roster = rotation.opensItself ? undefined : await oldRoster(run, script, rotation);
-      return { ...rotation, roster, quorum: roster && { shares: shareCount(roster), threshold: roster.threshold } };
+      const quorum = roster && { shares: shareCount(roster), threshold: roster.threshold };
+      return { ...rotation, roster, quorum, set: { name: 'the old shares', ...defined({ roster }) } };
     },
   };
 }

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { QuorateError } from '../../../core/errors.ts';
 import type { Peer, SealStatus } from '../../../vault/peer.ts';
-import { waitForReplication } from '../../cluster/rolling.ts';
+import { CATCH_UP_TIMEOUT_MS, waitForReplication } from '../../cluster/rolling.ts';
 import type { Run } from '../../kind.ts';
 import type { HeldShares } from '../../quorum/held-shares.ts';
 import { presentShares } from '../../quorum/share-set.ts';
@@ -62,7 +62,7 @@ interface BringBack {
  * @throws QuorateError `not-ready`.
  */
 export async function bringBack(run: Run, peer: Peer, options: BringBack): Promise<void> {
-  const timeoutMs = options.script['timeout-seconds'] * 1000;
+  const timeoutMs = Math.max(options.script['timeout-seconds'] * 1000, CATCH_UP_TIMEOUT_MS);
   const wait = (): Promise<SealStatus> =>
     run.people.progress(`waiting for ${peer.name}`, () => waitForPeer(run, peer, options));
   let seal = await wait();

@@ -11,6 +11,7 @@ import type { HeldShares } from '../../quorum/held-shares.ts';
 import { checksOf, linesOf } from '../../record/events.ts';
 import { takeSnapshot } from '../../rotation/snapshot.ts';
 import { VOTERS } from '../../rotation/voters.ts';
+import { describeSilence } from '../../snapshot/applied.ts';
 import { chooseSnapshot, recordChoice, recordedChoice, resumeChoice } from '../../snapshot/choice.ts';
 import { SNAPSHOT_PATH } from '../../snapshot/download.ts';
 import { inspectSnapshot, readChunks } from '../../snapshot/inspect.ts';
@@ -19,7 +20,7 @@ import { TEMPORARY_SERVER, withOpenSnapshot } from '../../snapshot/recovery-mode
 import { FORCE_RESTORE_PATH, uploadSnapshot, wasCutOff } from '../../snapshot/upload.ts';
 import { isOpen, surveyCluster } from '../../survey.ts';
 import { readLockTime } from '../restore/lock-time.ts';
-import { isRestored, recordRestored, type RestorePlan, sharesOf } from '../restore/plan.ts';
+import { isRestored, recordRestored, type RestorePlan } from '../restore/plan.ts';
 import { restartOutdated, unsealRestored } from './peers.ts';
 import { needsForce } from './preflight.ts';
 import type { RestoreSnapshotScript } from './script.ts';
@@ -34,6 +35,7 @@ const FORCED = 'forced';
 const MAX_UPLOADS = 3;
 /** A server stops serving at once when it begins to apply a snapshot. After this long, it never will. */
 const BEGIN_TIMEOUT_MS = 20_000;
+const SILENCE_MS = 60_000;
 const APPLY_TIMEOUT_MS = 30 * 60_000;
 const REQUEST_TIMEOUT_MS = 5000;
 const POLL_INTERVAL_MS = 500;
@@ -58,7 +60,7 @@ export function inPlaceSteps(script: RestoreSnapshotScript, plan: RestorePlan, h
       async run(run) {
         if (recordedChoice(run)?.[FORCED] !== true || isAccepted(run, TEMPORARY_SERVER)) return;
         const { snapshot } = await resumeChoice(run, script);
-        const set = sharesOf(plan, await plan.source(run));
+        const { set } = await plan.source(run);
         await withOpenSnapshot(run, { snapshot, flavour: snapshot.flavour, set, held }, () => Promise.resolve());
       },
     },
@@ -179,6 +181,7 @@ async function waitUntilApplied(run: Run, plan: RestorePlan, isFresh: boolean): 
   const deadline = Date.now() + APPLY_TIMEOUT_MS;
   let unchangedSince = Date.now();
   let sealedSince = Date.now();
+  let reportSilenceAt = Date.now() + SILENCE_MS;
   run.people.say('  waiting until the cluster has applied the snapshot: restart no server');
   while (Date.now() < deadline) {
     const surveys = await surveyCluster(run, REQUEST_TIMEOUT_MS);
@@ -187,6 +190,10 @@ async function waitUntilApplied(run: Run, plan: RestorePlan, isFresh: boolean): 
     if (state === 'applied') return true;
     if (state === undefined) unchangedSince = Date.now();
     else if (Date.now() - unchangedSince > BEGIN_TIMEOUT_MS) return false;
+    if (state === undefined && Date.now() > reportSilenceAt) {
+      reportSilenceAt = Infinity;
+      for (const one of surveys) if (one.state === 'unreachable') run.people.say(describeSilence(one.peer));
+    }
     const sealed = surveys.filter((one) => one.state === 'sealed');
     if (active !== undefined || sealed.length === 0) sealedSince = Date.now();
     const isDown = sealed.length === surveys.length || Date.now() - sealedSince > BEGIN_TIMEOUT_MS;

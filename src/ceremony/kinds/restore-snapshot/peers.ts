@@ -12,7 +12,7 @@ import { describeState, isOpen, type PeerSurvey, sealOf, surveyPeers } from '../
 import { assertOneCluster } from '../../unseal/identity.ts';
 import { named } from '../../unseal/target.ts';
 import { unsealPeers } from '../../unseal/unsealing.ts';
-import { type RestorePlan, type RestoreSource, sharesOf } from '../restore/plan.ts';
+import type { RestorePlan, RestoreSource } from '../restore/plan.ts';
 
 const REQUEST_TIMEOUT_MS = 5000;
 const POLL_INTERVAL_MS = 250;
@@ -107,7 +107,7 @@ export async function unsealRestored(run: Run, plan: RestorePlan, source: Restor
     state === 'sealed' && seal !== undefined ? [{ peer, seal }] : [],
   );
   if (source.opensItself || sealed.length === 0) return;
-  const set = sharesOf(plan, source);
+  const { set } = source;
   const held = run.remote === undefined ? plan.held : undefined;
   await held?.collect(run, set, source.quorum?.threshold ?? 0);
   const refused: Run['people']['refused'] = (error) =>

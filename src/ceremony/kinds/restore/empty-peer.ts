@@ -1,15 +1,14 @@
-import { setTimeout as sleep } from 'node:timers/promises';
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
-import type { Peer, Session } from '../../../vault/peer.ts';
+import type { Peer } from '../../../vault/peer.ts';
 import { haveDone, note } from '../../acts.ts';
 import { askUntil } from '../../by-hand.ts';
 import type { Run, Step } from '../../kind.ts';
 import { activePeer } from '../../leadership.ts';
-import { votersHealthy } from '../../rotation/voters.ts';
+import { lookUntil } from '../../look-until.ts';
 import { appliesSnapshot } from '../../snapshot/applied.ts';
 import { type Throwaway, type ThrowawayKeys, throwawaySize } from '../../snapshot/throwaway.ts';
 import { FORCE_RESTORE_PATH, uploadSnapshot, wasCutOff } from '../../snapshot/upload.ts';
-import { type PeerSurvey, surveyCluster, surveyPeer } from '../../survey.ts';
+import { type PeerSurvey, surveyCluster, surveyPeer, surveyPeers } from '../../survey.ts';
 import { chosenPeer, isRestored, recordRestored, type RestorePlan, type RestoreSource } from './plan.ts';
 
 const ASIDE = 'where the old data folders are';
@@ -19,13 +18,13 @@ const TRIES = 3;
 const REQUEST_TIMEOUT_MS = 5000;
 /** `retry_join` tries every 2 s. */
 const SELF_JOIN_MS = 6000;
-const VOTERS_TIMEOUT_MS = 90_000;
+const POLL_INTERVAL_MS = 500;
 
 /** People lay the old data aside and start one peer with none; quorate sees that it is so. */
 export function emptyStep(plan: RestorePlan): Step {
   return {
     id: 'empty',
-    title: 'all peers are stopped, their data is set aside, and one starts with an empty data folder',
+    title: 'one peer runs with an empty data folder; peers with data are stopped, and their data is set aside',
     who: 'administrator',
     done: async (run) => {
       if (isRestored(run)) return true;
@@ -95,39 +94,41 @@ export function initialiseStep(plan: RestorePlan, throwaway: Throwaway, check?: 
       const { opensItself, quorum } = await plan.source(run);
       await check?.(run);
       const size = throwawaySize(quorum);
-      const { session } = await throwaway.initialise(run, peer, { size, opensItself });
+      await throwaway.initialise(run, peer, { size, opensItself });
       const facts = { status: 200, shares: size };
       await run.record({ event: 'request', peer: peer.name, request: 'PUT sys/init', expected: facts, actual: facts });
-      if (opensItself) await waitForSelfJoiners(run, session);
+      if (opensItself) await assertAlone(run, peer);
     },
   };
 }
 
 /**
- * With auto-unseal, empty peers that have `retry_join` join the throwaway cluster by themselves. They have to be voters
- * before the upload: a non-voter can miss the restore, and keeps Raft TLS keys that the restored cluster does not accept.
+ * With auto-unseal, empty peers that have `retry_join` join the throwaway cluster by themselves. A restore into such a
+ * cluster left peers behind that never caught up, voters too (OpenBao 2.7.2, Vault 2.0.1).
+ * @throws QuorateError `not-ready`.
  */
-async function waitForSelfJoiners(run: Run, session: Session): Promise<void> {
-  const listAnswering = async (): Promise<readonly PeerSurvey[]> =>
-    (await surveyCluster(run, REQUEST_TIMEOUT_MS)).filter(({ state }) => state !== 'unreachable');
-  if ((await listAnswering()).length === 1) return;
-  await run.people.progress('waiting for peers that join by themselves', async () => {
-    await sleep(SELF_JOIN_MS, undefined, { signal: run.signal });
-    const peers = (await listAnswering()).filter(({ state }) => state !== 'uninitialised').map(({ peer }) => peer);
-    const joined = { cluster: { name: run.cluster.name, peers }, signal: run.signal };
-    const [failure] = (await votersHealthy(joined, session, VOTERS_TIMEOUT_MS)).filter(({ ok }) => !ok);
-    if (failure === undefined) return;
-    throw new QuorateError('not-ready', `a peer has begun to join, and does not finish: ${failure.finding}`, {
-      hint: 'Nothing is lost. Resume the ceremony, which has all other servers stopped.',
-    });
+async function assertAlone(run: Run, peer: Peer): Promise<void> {
+  const others = run.cluster.peers.filter((one) => one !== peer);
+  const listAnswering = async (): Promise<readonly PeerSurvey[]> => {
+    const surveys = await surveyPeers(others, { signal: run.signal, timeout: REQUEST_TIMEOUT_MS });
+    return surveys.filter(({ state }) => state !== 'unreachable');
+  };
+  const isSettled = (surveys: readonly PeerSurvey[]): boolean => surveys.length === 0 || surveys.some(hasData);
+  const patience = { within: SELF_JOIN_MS, every: POLL_INTERVAL_MS, signal: run.signal };
+  const joined = (await lookUntil(listAnswering, isSettled, patience)).find(hasData);
+  if (joined === undefined) return;
+  throw new QuorateError('not-ready', `${joined.peer.name} has joined ${peer.name} by itself, before the restore`, {
+    hint: `Nothing is lost. With auto-unseal and retry_join, only ${peer.name} may run at first. Stop all servers, empty their data folders, start ${peer.name}, and resume the ceremony.`,
   });
 }
+
+const hasData = ({ state }: PeerSurvey): boolean => state !== 'uninitialised';
 
 /** The snapshot replaces everything that the peer holds, its seal too. */
 export function restoreStep(plan: RestorePlan, throwaway: Throwaway): Step {
   return {
     id: 'restore',
-    title: 'the snapshot is forced into the peer; data, tokens and the old shares come back',
+    title: 'the snapshot is forced into the peer; its data, tokens and shares come back',
     who: 'administrator',
     done: isRestored,
     async run(run) {

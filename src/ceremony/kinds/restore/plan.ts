@@ -2,7 +2,7 @@ import { QuorateError } from '../../../core/errors.ts';
 import type { Peer } from '../../../vault/peer.ts';
 import type { Run } from '../../kind.ts';
 import type { HeldShares } from '../../quorum/held-shares.ts';
-import { presentShares, type ShareSet } from '../../quorum/share-set.ts';
+import type { ShareSet } from '../../quorum/share-set.ts';
 import { checksOf } from '../../record/events.ts';
 import type { Roster } from '../../roster/schema.ts';
 import type { Quorum } from '../../snapshot/inspect.ts';
@@ -23,6 +23,7 @@ export interface RestoreSource {
   readonly quorum: Quorum | undefined;
   /** Of its shares, where one is known. It becomes the cluster's roster. */
   readonly roster: Roster | undefined;
+  readonly set: ShareSet;
 }
 
 /** How the kinds `restore-snapshot` and `recover` use the steps that they have in common. */
@@ -32,17 +33,12 @@ export interface RestorePlan {
   readonly restartCommand?: string | undefined;
   /** Whether the servers may be new ones, which run without data and have none to set aside. */
   readonly allowsNewServers: boolean;
-  /** What people call the snapshot's shares. */
-  readonly sharesName: string;
   /** Keeps the shares for the peers that are unsealed later. */
   readonly held?: HeldShares;
   source(run: Run): Promise<RestoreSource>;
 }
 
 const RESTORED = 'restored';
-
-export const sharesOf = ({ sharesName }: RestorePlan, { roster }: RestoreSource): ShareSet =>
-  presentShares(roster === undefined ? {} : { roster }, sharesName);
 
 /** Returns the peer that starts empty. @throws QuorateError `usage` when the cluster has no such peer. */
 export function chosenPeer(run: Pick<Run, 'cluster'>, plan: Pick<RestorePlan, 'peer'>): Peer {

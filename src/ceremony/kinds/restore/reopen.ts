@@ -1,7 +1,6 @@
 import { QuorateError } from '../../../core/errors.ts';
 import type { Peer, SealStatus } from '../../../vault/peer.ts';
 import { restartByHand } from '../../by-hand.ts';
-import { waitForReplication } from '../../cluster/rolling.ts';
 import type { Run, Step } from '../../kind.ts';
 import { activePeer, electedPeer } from '../../leadership.ts';
 import { lookUntil } from '../../look-until.ts';
@@ -9,10 +8,10 @@ import { checksOf } from '../../record/events.ts';
 import { restartToOpen } from '../../rotation/opens-itself.ts';
 import { describeQuorum, isSameQuorum, type Quorum } from '../../snapshot/inspect.ts';
 import { throwawaySize } from '../../snapshot/throwaway.ts';
-import { isOpen, sealOf, surveyCluster, surveyPeer } from '../../survey.ts';
+import { isOpen, sealOf, surveyPeer } from '../../survey.ts';
 import { assertOneCluster } from '../../unseal/identity.ts';
 import { unsealPeers } from '../../unseal/unsealing.ts';
-import { chosenPeer, recordRestored, type RestorePlan, sharesOf } from './plan.ts';
+import { chosenPeer, recordRestored, type RestorePlan } from './plan.ts';
 
 const OLD_SEAL = 'old-seal';
 const LOOK_TIMEOUT = 5000;
@@ -27,7 +26,7 @@ const ASKS = 5;
 export function restartStep(plan: RestorePlan, bringBack: readonly Step[]): Step {
   return {
     id: 'restart',
-    title: 'the peer is restarted: it opens itself, or is sealed under the old shares',
+    title: "the peer is restarted: it unseals itself, or waits for the snapshot's shares",
     who: 'administrator',
     done: (run) => checksOf(run.events, OLD_SEAL).some(({ ok }) => ok),
     async run(run) {
@@ -61,9 +60,6 @@ async function opensAsOld(run: Run, plan: RestorePlan): Promise<boolean> {
   const { clusterId } = await plan.source(run);
   // It seals itself for some seconds when it takes the snapshot, which must not pass for the restart.
   await electedPeer(run);
-  // A peer that has joined already gets the snapshot over a connection that the restart would end.
-  const joined = (await surveyCluster(run, LOOK_TIMEOUT)).filter((one) => one.peer !== peer && one.seal?.initialised === true);
-  if (joined.length > 0) await waitForReplication(run, joined.map((one) => one.peer));
   await restartToOpen(run, peer, plan.restartCommand);
   await activePeer(run);
   const seal = await peer.sealStatus({ signal: run.signal });
@@ -110,7 +106,7 @@ async function whyNotOldSeal(run: Run, peer: Peer, quorum: Quorum): Promise<stri
 export function unsealStep(plan: RestorePlan): Step {
   return {
     id: 'unseal',
-    title: 'where shares open the peer, custodians give their old ones, checked by the roster',
+    title: "without auto-unseal, custodians give the snapshot's shares, checked by the roster",
     who: 'custodians',
     done: async (run) => isOpen(await surveyPeer(chosenPeer(run, plan), { signal: run.signal })),
     async run(run) {
@@ -119,7 +115,7 @@ export function unsealStep(plan: RestorePlan): Step {
       if (source.opensItself) return;
       const seal = await peer.sealStatus({ signal: run.signal });
       if (!seal.sealed) return;
-      const set = sharesOf(plan, source);
+      const { set } = source;
       const held = run.remote === undefined ? plan.held : undefined;
       await held?.collect(run, set, seal.threshold);
       const [still] = await unsealPeers(run, [{ peer, seal }], held === undefined ? { set } : { set, kept: held.list });

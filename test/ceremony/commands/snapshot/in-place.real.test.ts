@@ -1,10 +1,13 @@
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
+import { roleData } from '../../../../src/ceremony/approle.ts';
 import { linesOf } from '../../../../src/ceremony/record/events.ts';
 import { loadRoster } from '../../../../src/ceremony/roster/roster.ts';
+import { examples } from '../../../structure/manual.ts';
 import { transitSeal } from '../../../support/auto-seal.ts';
 import { autoUnsealed } from '../../../support/auto-unseal.ts';
-import { initialisedCluster, type LiveCluster, reseal, unsealAll, waitForVoters } from '../../../support/cluster.ts';
+import { initialisedCluster, type LiveCluster, waitForVoters } from '../../../support/cluster.ts';
 import { faultsOf } from '../../../support/completion.ts';
 import { startCuttingProxy } from '../../../support/cutting-proxy.ts';
 import { lastRecord, layDesk } from '../../../support/desk.ts';
@@ -12,7 +15,6 @@ import { at } from '../../../support/http.ts';
 import {
   asRoot,
   createOperationsDesk,
-  editConfigs,
   type OperationsDesk,
   readRoster,
   rotateShares,
@@ -20,6 +22,7 @@ import {
   unwrap,
 } from '../../../support/operations.ts';
 import { errorCode, startQuorate } from '../../../support/quorate.ts';
+import { expectServing } from '../../../support/recovery-page.ts';
 import { valueOf, writeValue } from '../../../support/recovery.ts';
 import { OPEN, standings } from '../../../support/sealed.ts';
 import { saveSnapshot, saveWithServerCli } from '../../../support/snapshots.ts';
@@ -65,6 +68,29 @@ describe('quorate snapshot restore --in-place, with one peer', () => {
     expect([undone.status, await valueOf(live), await lockHolder(live)], undone.stderr).toEqual([0, 'later', '']);
   });
 
+  it('restores with the rules of the manual, which the restore takes away again', async () => {
+    const own = await createOperationsDesk(live);
+    const role = 'auth/approle/role/ceremony';
+    await asRoot(live, 'POST', role, roleData(['ceremony']));
+    const read = async (method: string, path: string, field: string): Promise<unknown> =>
+      at((await asRoot(live, method, path)).body, 'data', field);
+    await writeFile(join(own.folder, 'secret-id'), String(await read('POST', `${role}/secret-id`, 'secret_id')), {
+      mode: 0o600,
+    });
+    const roleId = await read('GET', `${role}/role-id`, 'role_id');
+    const auth = { 'method': 'approle', 'role-id': roleId, 'secret-id-file': 'secret-id' };
+    const peers = live.cluster.peers.map(({ name, address }) => ({ name, address }));
+    await layDesk(own.folder, { prod: { peers, ca: live.cluster.caFile, roster: own.roster, auth } });
+    const saved = await saveSnapshot(own);
+    const plan = examples.find(({ page, text }) => page === 'docs/snapshots.md' && text.includes('root-token'));
+    await writeFile(join(own.folder, 'allow-restore.yaml'), plan?.text.replace('prod-eu', 'prod') ?? '');
+    const granted = await own.run('root-token', 'allow-restore.yaml', ...own.shares);
+    expect(granted.status, granted.stderr).toBe(0);
+    const ended = await own.run('snapshot', 'restore', saved, ...IN_PLACE);
+    expect([ended.status, await read('GET', role, 'token_policies')], ended.stderr).toEqual([0, ['ceremony']]);
+    await expectServing(live);
+  });
+
   it('completes although the snapshot does not know the token', async () => {
     const token = String(at((await asRoot(live, 'POST', 'auth/token/create', {})).body, 'auth', 'client_token'));
     const ended = await (await createOperationsDesk(live, { token })).run('snapshot', 'restore', file, ...IN_PLACE);
@@ -92,11 +118,7 @@ describe('quorate snapshot restore --in-place, with one peer', () => {
 
 describe('quorate snapshot restore --in-place, from before a rotation', () => {
   it('proves the old shares first, and leaves three peers that restart with them', async () => {
-    const old = await initialisedCluster({ voters: true });
-    // The short intervals of a test cluster make the deadlock of Vault's restore likely (L13).
-    await editConfigs(old.cluster, (text) => text.replaceAll(/^ *autopilot_.*\n/gm, ''));
-    await reseal(old);
-    await unsealAll(old);
+    const old = await initialisedCluster({ voters: true, restores: true });
     const before = await createOperationsDesk(old);
     await writeValue(old, 'in the snapshot');
     const file = await saveSnapshot(before);

@@ -13,23 +13,28 @@ import {
   asRoot,
   createOperationsDesk,
   editConfigs,
+  type OperationsDesk,
   readRoster,
   rotateShares,
   serveRestarts,
   unwrap,
 } from '../../../support/operations.ts';
 import { errorCode } from '../../../support/quorate.ts';
+import { expectServing } from '../../../support/recovery-page.ts';
 import { valueOf, writeValue } from '../../../support/recovery.ts';
 import { OPEN, standings } from '../../../support/sealed.ts';
 import { saveSnapshot, saveWithServerCli } from '../../../support/snapshots.ts';
 
-/** Empty servers with other addresses and another CA. They have the default autopilot intervals: see L13. */
-async function startNewServers(options: { readonly seal?: string; readonly joins: boolean }): Promise<ThrowawayCluster> {
-  const cluster = await freshCluster({ ...options, joins: false });
+/** Empty servers with other addresses, other node ids and another CA. With `joins`, all but the first have retry_join. */
+async function startNewServers(options: {
+  readonly seal?: string;
+  readonly joins: boolean;
+}): Promise<ThrowawayCluster> {
+  const cluster = await freshCluster({ ...options, joins: false, restores: true });
   await cluster.stop();
   await editConfigs(cluster, (text) => {
-    const slow = text.replaceAll(/^ *autopilot_.*\n/gm, '').replace(/node_id = "/, '$&new-');
-    return options.joins && !text.includes('node_id = "peer-1"') ? slow : slow.replaceAll(/ {2}retry_join \{[^}]*\}\n/g, '');
+    const joins = options.joins && !text.includes('node_id = "peer-1"');
+    return (joins ? text : text.replaceAll(/ {2}retry_join \{[^}]*\}\n/g, '')).replace('node_id = "', '$&new-');
   });
   await startAll(cluster);
   return cluster;
@@ -38,17 +43,18 @@ async function startNewServers(options: { readonly seal?: string; readonly joins
 const isInitialised = async (cluster: ThrowawayCluster): Promise<unknown> =>
   at((await callPeer(cluster, 0, 'GET', 'sys/seal-status')).body, 'initialized');
 
-async function expectServing(live: LiveCluster, value: string): Promise<void> {
+async function expectRestored(live: LiveCluster, value: string): Promise<void> {
   expect([await standings(live), await valueOf(live)]).toEqual([[OPEN, OPEN, OPEN], value]);
   const members = at((await asRoot(live, 'GET', 'sys/storage/raft/configuration')).body, 'data', 'config', 'servers');
-  expect((members as { node_id: string }[]).map(({ node_id: id }) => id).toSorted()).toEqual(
-    ['new-peer-1', 'new-peer-2', 'new-peer-3'],
-  );
-  await writeValue(live, 'after the restore');
+  expect((members as { node_id: string }[]).map(({ node_id: id }) => id).toSorted()).toEqual([
+    'new-peer-1',
+    'new-peer-2',
+    'new-peer-3',
+  ]);
 }
 
 describe('quorate snapshot restore, onto new servers', () => {
-  it("restores another tool's snapshot from before a rotation, once the old cluster is off", async () => {
+  it('restores a snapshot of another tool from before a rotation, once the old cluster is off', async () => {
     const [old, cluster] = await Promise.all([initialisedCluster({ peers: 1 }), startNewServers({ joins: false })]);
     const { env } = await createOperationsDesk(old);
     await writeValue(old, 'in the snapshot');
@@ -68,25 +74,58 @@ describe('quorate snapshot restore, onto new servers', () => {
 
     const ended = await desk.run('snapshot', 'restore', file, ...options);
     expect(ended.status, ended.stderr).toBe(0);
-    await expectServing({ ...old, cluster }, 'in the snapshot');
+    await expectRestored({ ...old, cluster }, 'in the snapshot');
+    await expectServing({ ...old, cluster });
     expect(await loadRoster(join(desk.folder, 'prod.roster.yaml'))).toMatchObject({ generation: 1, threshold: 2 });
     expect(await faultsOf((await lastRecord(desk.folder)).folder)).toEqual([]);
   });
 
-  it.each(['shamir', 'transit'])('restores with the seal %s although the peers have retry_join', async (type) => {
-    const seal = type === 'shamir' ? {} : { seal: await transitSeal('restore') };
-    const [old, cluster] = await Promise.all([
-      type === 'shamir' ? initialisedCluster({ peers: 1 }) : autoUnsealed(1, seal),
-      startNewServers({ ...seal, joins: true }),
-    ]);
-    const before = await createOperationsDesk(old);
-    await writeValue(old, 'in the snapshot');
-    const file = await saveSnapshot(before);
-    await old.cluster.stop();
-    const desk = await createOperationsDesk(old, { cluster, roster: before.roster, token: old.rootToken });
-    const shares = type === 'shamir' ? desk.shares : [];
-    const ended = await desk.run('snapshot', 'restore', file, '--restart-command', await serveRestarts(cluster), ...shares);
+  it('restarts peers whose retry_join has reached the throwaway cluster', async () => {
+    const { live, desk, args } = await prepareRestore(initialisedCluster({ peers: 1 }), { joins: true });
+    const ended = await desk.run(...args, ...desk.shares);
     expect(ended.status, ended.stderr).toBe(0);
-    await expectServing({ ...old, cluster }, 'in the snapshot');
+    await expectRestored(live, 'in the snapshot');
+  });
+
+  it('needs no shares with auto-unseal', async () => {
+    const seal = await transitSeal('restore');
+    const { live, desk, args } = await prepareRestore(autoUnsealed(1, { seal }), { seal, joins: false });
+    const ended = await desk.run(...args);
+    expect(ended.status, ended.stderr).toBe(0);
+    await expectRestored(live, 'in the snapshot');
+  });
+
+  it('restores nothing into auto-unseal peers that join by themselves, and continues with one server', async () => {
+    const seal = await transitSeal('restore');
+    const { live, desk, args } = await prepareRestore(autoUnsealed(1, { seal }), { seal, joins: true });
+    const { cluster } = live;
+    expect(unwrap((await desk.run(...args)).stderr)).toContain('has joined peer-1 by itself');
+    await cluster.stop();
+    for (const index of cluster.peers.keys()) await cluster.wipe(index);
+    await cluster.start(0);
+    const waiting = await desk.resume();
+    expect(errorCode(waiting), waiting.stderr).toBe('terminal-needed');
+    expect(unwrap(waiting.stderr)).toContain('Start the server of peer-2');
+    await startAll(cluster);
+    const ended = await desk.resume();
+    expect(ended.status, ended.stderr).toBe(0);
+    await expectRestored(live, 'in the snapshot');
   });
 });
+
+/** Saves a snapshot of a cluster, and stops that. @returns the new servers, and the command that restores onto them. */
+async function prepareRestore(
+  starting: Promise<LiveCluster>,
+  options: Parameters<typeof startNewServers>[0],
+): Promise<{ readonly live: LiveCluster; readonly desk: OperationsDesk; readonly args: readonly string[] }> {
+  const [old, cluster] = await Promise.all([starting, startNewServers(options)]);
+  const before = await createOperationsDesk(old);
+  await writeValue(old, 'in the snapshot');
+  const file = await saveSnapshot(before);
+  await old.cluster.stop();
+  return {
+    live: { ...old, cluster },
+    desk: await createOperationsDesk(old, { cluster, roster: before.roster, token: old.rootToken }),
+    args: ['snapshot', 'restore', file, '--restart-command', await serveRestarts(cluster)],
+  };
+}

@@ -109,7 +109,9 @@ describe('quorate snapshot verify --open, with a snapshot from before a rotation
     await asRoot(old, 'POST', 'sys/policies/acl/victim', { policy: 'path "a" { capabilities = ["read"] }' });
     file = await saveWithServerCli(old);
     live = await rotateShares(old, 3, 2);
-    desk = await createOperationsDesk(live, { roster: await readRoster(live, { generation: 2, previous: old.shares }) });
+    desk = await createOperationsDesk(live, {
+      roster: await readRoster(live, { generation: 2, previous: old.shares }),
+    });
   });
 
   const open = async (path: string, { shares }: LiveCluster, ...args: readonly string[]): ReturnType<typeof desk.run> =>
@@ -122,7 +124,10 @@ describe('quorate snapshot verify --open, with a snapshot from before a rotation
   });
 
   it('refuses the current shares', async () => {
-    expect([errorCode(await open(file, live, '--generation', '2')), await listCopies(desk)]).toEqual(['shares-wrong', []]);
+    expect([errorCode(await open(file, live, '--generation', '2')), await listCopies(desk)]).toEqual([
+      'shares-wrong',
+      [],
+    ]);
   });
 
   it('names an entry that does not decrypt although the checksums match', async () => {
@@ -147,7 +152,10 @@ describe('quorate snapshot verify --open, with a snapshot from before a rotation
     await waitUntil('the copy is gone', async () => (await listCopies(desk)).length === 0);
     const isRunning = async (pid: string): Promise<boolean> =>
       (await readFile(`/proc/${pid}/cmdline`, 'utf8').catch(() => '')).includes(config);
-    await waitUntil('the server is gone', async () => !(await Promise.all((await readdir('/proc')).map(isRunning))).includes(true));
+    await waitUntil(
+      'the server is gone',
+      async () => !(await Promise.all((await readdir('/proc')).map(isRunning))).includes(true),
+    );
     expect(await listCopies(desk)).toEqual([]);
   });
 
