@@ -138,7 +138,8 @@ class Room {
     const { cluster } = this.#lab;
     const indexOf = (name: string | undefined): number => cluster.peers.findIndex((peer) => peer.name === name);
     const [, fresh] = /Start the server of (\S+), and no other, with a new empty data folder/.exec(instruction) ?? [];
-    const [, restart] = /Restart the server of (\S+), and no other/.exec(instruction) ?? [];
+    // In a rolling restart, the instruction for the peer before may still be among these lines.
+    const [, restart] = /.*Restart the server of (\S+), and no other/.exec(instruction) ?? [];
     if (instruction.includes('Start the servers that are down')) {
       await startAll(cluster);
     } else if (instruction.includes('Stop the servers of ALL peers')) {
