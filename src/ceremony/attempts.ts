@@ -2,8 +2,9 @@ import { type Dirent, existsSync } from 'node:fs';
 import { readdir, rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { isQuorateError } from '../core/errors.ts';
+import { isRestored, SENDING } from './kinds/restore/plan.ts';
 import { type LockClaim, tookLock } from './lock.ts';
-import type { LineOf, RecordLine } from './record/events.ts';
+import { checksOf, type LineOf, type RecordLine } from './record/events.ts';
 import { RECORD_FILE, SCRIPT_FILE } from './record/folder.ts';
 import { readRecord } from './record/read.ts';
 import { typed } from './record/released-notes.ts';
@@ -56,15 +57,20 @@ export async function undecided(
   records: string,
   { cluster, namespace }: { readonly cluster: string; readonly namespace?: string | undefined },
 ): Promise<Attempt | undefined> {
-  const last = (await listAttempts(records)).find(
-    ({ state, opened }) =>
-      state !== 'nothing happened' &&
-      opened?.mode !== 'REHEARSAL' &&
-      DECIDING.has(opened?.kind ?? '') &&
-      opened?.cluster === cluster &&
-      opened.namespace === namespace,
-  );
-  return last?.state === 'unfinished' ? last : undefined;
+  for (const attempt of await listAttempts(records)) {
+    const { state, opened } = attempt;
+    const isOfPlace = opened?.mode !== 'REHEARSAL' && opened?.cluster === cluster && opened.namespace === namespace;
+    if (!isOfPlace || state === 'nothing happened' || !DECIDING.has(opened.kind)) continue;
+    if (state === 'unfinished' && opened.kind === 'restore-snapshot' && !(await hasSentSnapshot(attempt))) continue;
+    return state === 'unfinished' ? attempt : undefined;
+  }
+  return undefined;
+}
+
+/** A restore that has not come so far has changed no shares, and nobody should be urged to finish it. */
+async function hasSentSnapshot({ folder }: Attempt): Promise<boolean> {
+  const { lines } = await readRecord(join(folder, RECORD_FILE));
+  return isRestored({ events: lines }) || checksOf(lines, SENDING).at(-1)?.ok === true;
 }
 
 async function readAttempt(folder: string): Promise<Attempt> {

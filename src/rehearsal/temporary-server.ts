@@ -1,8 +1,8 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { TemporaryServer, TemporaryServers } from '../ceremony/snapshot/temporary-server.ts';
-import { QuorateError } from '../core/errors.ts';
+import type { TemporarySeal, TemporaryServer, TemporaryServers } from '../ceremony/snapshot/temporary-server.ts';
+import { isQuorateError, QuorateError } from '../core/errors.ts';
 import { fileError } from '../core/files/file-faults.ts';
 import type { Programs } from '../core/programs/programs.ts';
 import type { Environment } from '../core/programs/run.ts';
@@ -23,10 +23,18 @@ interface Surroundings extends Pick<Programs, 'findServer'> {
 }
 
 export function createTemporaryServers(surroundings: Surroundings): TemporaryServers {
-  return { findProgram: surroundings.findServer, start: (flavour) => start(surroundings, flavour) };
+  return { findProgram: surroundings.findServer, start: (flavour, seal) => start(surroundings, flavour, seal) };
 }
 
-async function start({ findServer, env, signal }: Surroundings, flavour: Flavour): Promise<TemporaryServer> {
+async function start(
+  { findServer, env, signal }: Surroundings,
+  flavour: Flavour,
+  seal?: TemporarySeal,
+): Promise<TemporaryServer> {
+  const recovery = {
+    args: ['-recovery', ...(seal === undefined ? [] : [`-config=${seal.configFile}`])],
+    environment: pickVariables(env, seal?.variables ?? []),
+  };
   const binary = await findServer(flavour);
   const parent = env['TMPDIR'] ?? tmpdir();
   const folder = await mkdtemp(join(parent, 'quorate-snapshot-')).catch((error: unknown) => {
@@ -50,12 +58,16 @@ async function start({ findServer, env, signal }: Surroundings, flavour: Flavour
       async assertRunning() {
         if (server?.pid === undefined) throw await describeServerFailure(`${NAME} has exited`, server?.logFile ?? '');
       },
-      async restartInRecoveryMode(seal) {
+      async restartInRecoveryMode() {
         await cluster.kill(0, 'SIGTERM');
         peer.reconnect();
-        await cluster.start(0, {
-          args: ['-recovery', ...(seal === undefined ? [] : [`-config=${seal.configFile}`])],
-          environment: pickVariables(env, seal?.variables ?? []),
+        await cluster.start(0, recovery).catch((error: unknown) => {
+          if (!isQuorateError(error, 'program-failed')) throw error;
+          const advice =
+            seal === undefined ? '' : "Check the seal's file, and name each variable that it needs with --seal-env. ";
+          throw new QuorateError(error.code, `${NAME} does not start in recovery mode`, {
+            hint: `${advice}${error.hint ?? ''}`,
+          });
         });
       },
       async remove() {

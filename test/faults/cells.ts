@@ -54,7 +54,8 @@ export const CALLS: Readonly<Record<Kind, Readonly<Record<1 | 3, number>>>> = {
   'rotate-recovery-key': { 1: 19, 3: 19 },
   'root-token': { 1: 8, 3: 8 },
   'restart': { 1: 9, 3: 14 },
-  'restore-snapshot': { 1: 2, 3: 2 },
+  // Up to the upload. Only OpenBao has a drill before it.
+  'restore-snapshot': { 1: 2, 3: 7 },
 };
 
 /** Calls that change nothing, whatever their method says. */

@@ -142,6 +142,8 @@ class Room {
     const [, restart] = /.*Restart the server of (\S+), and no other/.exec(instruction) ?? [];
     if (instruction.includes('Start the servers that are down')) {
       await startAll(cluster);
+    } else if (/Be ready to restart each standby.*--restart-command\.\s*$/.test(instruction)) {
+      return;
     } else if (instruction.includes('Stop the servers of ALL peers')) {
       await cluster.stop();
       for (const { dataFolder } of cluster.peers) {

@@ -102,7 +102,11 @@ export async function assertQuorumWithout(run: Run, peer: Peer): Promise<void> {
 }
 
 const describeLag = ({ name }: Peer): Finding =>
-  failed(VOTERS, `${name} is sealed, unreachable or behind the active node`, 'Start it if it is down, and run quorate unseal if it is sealed.');
+  failed(
+    VOTERS,
+    `${name} is sealed, unreachable or behind the active node`,
+    'Start it if it is down, and run quorate unseal if it is sealed.',
+  );
 
 function notSpare(peer: Peer, failures: readonly Finding[]): QuorateError {
   const message = `the cluster cannot do without ${peer.name} now: ${failures[0]?.finding ?? ''}`.slice(0, 390);

@@ -7,13 +7,16 @@ import { readLock, releaseLock } from '../lock.ts';
 import { HeldShares } from '../quorum/held-shares.ts';
 import { linesOf, openingOf } from '../record/events.ts';
 import { participantFaults } from '../script.ts';
-import { chooseSnapshot, recordChoice, recordedChoice, resumeChoice, snapshotShares } from '../snapshot/choice.ts';
+import { chooseSnapshot, type ChosenSnapshot, recordChoice, recordedChoice, resumeChoice } from '../snapshot/choice.ts';
+import { haveCommonShare } from '../snapshot/generation.ts';
 import { checkOldCluster } from '../snapshot/old-cluster.ts';
+import { areSharesProved, collectSnapshotShares, snapshotShares } from '../snapshot/shares.ts';
 import { surveyCluster } from '../survey.ts';
 import { inPlaceSteps } from './restore-snapshot/in-place.ts';
 import { peersStep } from './restore-snapshot/peers.ts';
 import { restorePreflight } from './restore-snapshot/preflight.ts';
 import { type RestoreSnapshotScript, restoreSnapshotScript } from './restore-snapshot/script.ts';
+import { standbysStep } from './restore-snapshot/standbys.ts';
 import { readLockTime } from './restore/lock-time.ts';
 import type { RestorePlan } from './restore/plan.ts';
 import { remainsStep } from './restore/remains.ts';
@@ -28,6 +31,7 @@ export const restoreSnapshot: Kind<RestoreSnapshotScript> = {
   faults: (script) => [
     ...participantFaults(script),
     ...(script.namespace === undefined ? [] : ['namespace: a snapshot is of the cluster with all of its namespaces']),
+    ...(script['in-place'] && !script.join ? ['join: a restore in place concerns all peers'] : []),
     ...(script['in-place'] && script.peer !== undefined ? ['peer: a restore in place goes to the active node'] : []),
   ],
   preflight: restorePreflight,
@@ -35,12 +39,19 @@ export const restoreSnapshot: Kind<RestoreSnapshotScript> = {
   steps(script): readonly Step[] {
     const held = new HeldShares();
     const plan = createPlan(script, held);
-    const restoring = script['in-place']
-      ? inPlaceSteps(script, plan, held)
-      : [checkStep(script), ...emptyPeerSteps(plan, (run) => assertOldClusterOff(run, script))];
+    const isInPlace = script['in-place'];
+    const peers = peersStep(plan, { isInPlace });
+    const restoring = isInPlace
+      ? [...inPlaceSteps(script, plan, held), peers, standbysStep(plan, held)]
+      : [
+          checkStep(script, held),
+          ...emptyPeerSteps(plan, (run) => assertOldClusterOff(run, script)),
+          ...(script.join ? [peers] : []),
+        ];
     return [
-      ...held.during([...restoring, ...(script.join ? [peersStep(plan)] : [])]),
+      ...held.during(restoring),
       remainsStep(plan, {
+        mayReplaceRoster: async (run) => mayReplaceRoster(run, await resumeChoice(run, script)),
         title: 'the roster goes back to the shares of the snapshot; root tokens that came back are counted',
         notes: (run) => listNotes(run, script),
         cleanUps: [releaseReturnedLock],
@@ -69,14 +80,50 @@ function createPlan(script: RestoreSnapshotScript, held: HeldShares): RestorePla
   };
 }
 
-function checkStep(script: RestoreSnapshotScript): Step {
+/** The shares come first, so that a wrong roster shows before a server is touched. */
+function checkStep(script: RestoreSnapshotScript, held: HeldShares): Step {
   return {
     id: 'check',
-    title: "the snapshot's checksums are verified, and its hash is recorded",
-    who: 'administrator',
-    done: (run) => recordedChoice(run) !== undefined,
-    run: async (run) => recordChoice(run, await chooseSnapshot(run, script)),
+    title: "the snapshot's checksums are verified; custodians give its unseal shares, checked by the roster",
+    who: 'administrator, custodians',
+    done: (run) => run.events.some((one) => one.event === 'step.done' && one.id === 'check'),
+    async run(run) {
+      const choice = await chooseSnapshot(run, script);
+      const { seal, quorum } = choice.snapshot;
+      await recordChoice(run, choice);
+      if (seal !== 'shamir' || run.remote !== undefined) return;
+      await collectSnapshotShares(run, held, snapshotShares(run, choice.roster), quorum.threshold);
+    },
   };
+}
+
+/**
+ * A roster of other unseal shares replaces the current one only if its shares have opened the snapshot in this ceremony.
+ * Recovery shares are not given, so their roster is put in place, and left to a drill.
+ */
+function mayReplaceRoster(run: Run, { snapshot, roster }: ChosenSnapshot): boolean {
+  if (snapshot.seal !== 'shamir' || areSharesProved(run) || roster === undefined || run.roster === undefined)
+    return true;
+  return haveCommonShare(roster, run.roster);
+}
+
+function describeShares(run: Run, choice: ChosenSnapshot): readonly string[] {
+  const { roster } = choice;
+  if (roster === undefined) return [];
+  const drill = 'Destroy no shares until quorate drill has proved a set.';
+  if (!mayReplaceRoster(run, choice)) {
+    return [
+      `The roster stays as it is: no share of generation ${roster.generation} was seen to open the snapshot. ${drill}`,
+    ];
+  }
+  const isProved = areSharesProved(run);
+  if (run.roster === undefined || haveCommonShare(roster, run.roster)) {
+    return isProved || recordedChoice(run)?.['current keys'] === true
+      ? []
+      : [`No share was tried on the snapshot. ${drill}`];
+  }
+  const valid = `The shares of generation ${roster.generation} ${isProved ? 'are' : 'should be'} valid again.`;
+  return [`${valid} If one of them was exposed, rotate them now.${isProved ? '' : ` ${drill}`}`];
 }
 
 /** The preflight may be days old when a ceremony is resumed, and a copy with auto-unseal is live at once. */
@@ -87,16 +134,16 @@ async function assertOldClusterOff(run: Run, script: RestoreSnapshotScript): Pro
 }
 
 async function listNotes(run: Run, script: RestoreSnapshotScript): Promise<readonly string[]> {
-  const { snapshot, roster } = await resumeChoice(run, script);
+  const choice = await resumeChoice(run, script);
+  const { snapshot } = choice;
   const safety = linesOf(run.events, 'snapshot').at(-1)?.file;
-  const isOlder = roster !== undefined && run.roster !== undefined && roster.generation !== run.roster.generation;
   return [
     `The cluster is as it was at ${minuteOf(snapshot.taken)} UTC. Revoke again the tokens and secrets that were revoked since.`,
     'Database users and passwords that changed since then do not match it: check them with quorate db doctor.',
-    ...(isOlder
-      ? [`The shares of generation ${roster.generation} are valid again. If one of them was exposed, rotate them now.`]
-      : []),
-    ...(safety === undefined ? [] : [`To undo the restore, restore this snapshot in place: ${safety}`]),
+    ...describeShares(run, choice),
+    ...(safety === undefined
+      ? []
+      : [`To undo the restore, restore this snapshot in place, with a login that may still do so: ${safety}`]),
     ...(script.join ? [] : ['The other peers must start with empty data folders, and join. See docs/recovery.md.']),
   ];
 }

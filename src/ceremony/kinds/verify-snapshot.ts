@@ -9,17 +9,11 @@ import type { Kind, PreflightRun, Run } from '../kind.ts';
 import { HeldShares } from '../quorum/held-shares.ts';
 import { checksOf } from '../record/events.ts';
 import { COMMON, filePath, participantFaults } from '../script.ts';
-import {
-  chooseSnapshot,
-  describeChoice,
-  recordChoice,
-  resumeChoice,
-  SNAPSHOT_ENTRIES,
-  snapshotShares,
-} from '../snapshot/choice.ts';
+import { chooseSnapshot, describeChoice, recordChoice, resumeChoice, SNAPSHOT_ENTRIES } from '../snapshot/choice.ts';
 import type { SnapshotFile } from '../snapshot/load.ts';
 import { type ReadBack, readEveryEntry } from '../snapshot/read-back.ts';
 import { checkTemporaryServer, withOpenSnapshot } from '../snapshot/recovery-mode.ts';
+import { snapshotShares } from '../snapshot/shares.ts';
 
 const verifySnapshotScript = v.strictObject({
   'ceremony': v.literal('verify-snapshot'),

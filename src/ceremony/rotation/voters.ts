@@ -31,7 +31,7 @@ const autopilot = v.object({
 
 export type Autopilot = v.InferOutput<typeof autopilot>;
 
-const FIX_LAG = 'Wait until it has caught up: a lagging peer can miss a rotation, and cannot stand in for another.';
+const FIX_LAG = 'Start or unseal it if need be, and wait until it has caught up. A lagging peer can miss a rotation.';
 const FIX_MEMBERS =
   'Compare quorate.yaml with `operator raft list-peers`: add the missing peers, and delete those that were removed.';
 

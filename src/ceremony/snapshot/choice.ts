@@ -3,7 +3,6 @@ import * as v from 'valibot';
 import { QuorateError } from '../../core/errors.ts';
 import { minuteOf } from '../../core/layout.ts';
 import type { PreflightRun, Run } from '../kind.ts';
-import type { ShareSet } from '../quorum/share-set.ts';
 import { checksOf } from '../record/events.ts';
 import { loadRoster } from '../roster/roster.ts';
 import type { Roster } from '../roster/schema.ts';
@@ -27,6 +26,8 @@ export interface ChosenSnapshot {
   readonly snapshot: SnapshotFile;
   /** Of the shares that belong to it; undefined where no roster is kept. */
   readonly roster: Roster | undefined;
+  /** Only the number of shares and the date speak for that roster. */
+  readonly isAssumed: boolean;
 }
 
 const SNAPSHOT = 'snapshot';
@@ -65,27 +66,28 @@ export async function chooseSnapshot(
       },
     );
   }
-  const roster = findRoster(snapshot, {
+  const isInDoubt = manifest?.['roster-in-doubt'] === true;
+  const clues = {
     named,
     generation: script.generation,
-    hasCurrentKeys: live?.keyId === keyId,
-    fromManifest: manifest?.['roster-in-doubt'] === true ? undefined : manifest?.roster,
+    hasCurrentKeys: live?.keyId === keyId ? true : undefined,
+    fromManifest: isInDoubt ? undefined : manifest?.roster,
+  };
+  const roster = findRoster(snapshot, {
+    ...clues,
+    doubted: isInDoubt ? manifest.roster : undefined,
     current: run.roster,
   });
+  const isAssumed = Object.values(clues).every((clue) => clue === undefined);
   // New machines may have another name in quorate.yaml.
-  return { snapshot, roster: roster && { ...roster, cluster: run.cluster.name } };
+  return { snapshot, roster: roster && { ...roster, cluster: run.cluster.name }, isAssumed };
 }
 
-/** Returns the snapshot's shares as custodians are asked for them. */
-export function snapshotShares(run: Pick<Run, 'roster'>, roster: Roster | undefined): ShareSet {
-  if (roster === undefined) return { name: 'the shares' };
-  return { name: roster.generation < (run.roster?.generation ?? 0) ? 'the old shares' : 'the shares', roster };
-}
-
-export function describeChoice({ snapshot, roster }: ChosenSnapshot): string {
+export function describeChoice({ snapshot, roster, isAssumed }: ChosenSnapshot): string {
   const { path, taken, entries, seal, quorum } = snapshot;
   const shares = `${describeQuorum(quorum)} ${seal === 'shamir' ? 'unseal' : 'recovery'} shares`;
-  const generation = roster === undefined ? 'no roster' : `generation ${roster.generation}`;
+  const generation =
+    roster === undefined ? 'no roster' : `${isAssumed ? 'presumably ' : ''}generation ${roster.generation}`;
   return `${basename(path).slice(0, 200)} is whole: ${entries} entries of ${minuteOf(taken)} UTC; ${shares}, ${generation}`;
 }
 

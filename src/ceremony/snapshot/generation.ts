@@ -20,6 +20,8 @@ export interface GenerationClues {
   /** The snapshot has the keys that the running cluster has. */
   readonly hasCurrentKeys?: boolean | undefined;
   readonly fromManifest?: Roster | undefined;
+  /** A roster that was probably out of date when the snapshot was saved. It is never assumed. */
+  readonly doubted?: Roster | undefined;
   /** The roster that quorate.yaml names. */
   readonly current: Roster | undefined;
 }
@@ -29,27 +31,37 @@ export interface GenerationClues {
  * @throws QuorateError `roster-invalid` if no generation fits, or several do.
  */
 export function findRoster(snapshot: Keys & Pick<SnapshotFacts, 'taken'>, clues: GenerationClues): Roster | undefined {
-  const { named, generation, hasCurrentKeys, fromManifest, current } = clues;
+  const { named, generation, hasCurrentKeys, fromManifest, doubted, current } = clues;
   if (named !== undefined) {
     if (fitsSnapshot(named, snapshot)) return named;
-    throw noFit(snapshot, 'the roster that was named');
+    throw noFit(snapshot, 'the roster that was named has others');
   }
   const saved = generation === undefined || generation === fromManifest?.generation ? fromManifest : undefined;
   if (current === undefined) return saved;
   const candidates = listGenerations(current, snapshot);
-  const [newest] = candidates;
-  const currentFit = newest?.generation === current.generation ? newest : undefined;
+  const currentFit = candidates.find((one) => one.generation === current.generation);
   if (generation === undefined && hasCurrentKeys === true && currentFit !== undefined) return currentFit;
   // The current roster has the later proofs of the same shares.
-  if (saved !== undefined) return currentFit !== undefined && sharesAShare(saved, current) ? currentFit : saved;
+  if (saved !== undefined) return currentFit !== undefined && haveCommonShare(saved, current) ? currentFit : saved;
   if (generation !== undefined) {
     const chosen = candidates.find((one) => one.generation === generation);
     if (chosen !== undefined) return chosen;
-    throw noFit(snapshot, `generation ${generation} of the roster`);
+    throw noFit(snapshot, `the roster has no generation ${generation} with these`);
   }
-  if (newest === undefined) throw noFit(snapshot, 'any generation of the roster');
-  if (candidates.length === 1 || (currentFit !== undefined && wasProvedBefore(current, snapshot.taken))) return newest;
-  const numbers = candidates.map((one) => one.generation).join(', ');
+  const plausible = candidates.filter((one) => doubted === undefined || !haveCommonShare(one, doubted));
+  const [newest] = plausible;
+  if (newest === undefined && candidates.length > 0) {
+    throw new QuorateError(
+      'roster-invalid',
+      "the cluster's keys had changed since this roster when the snapshot was saved",
+      {
+        hint: `Name the roster of the rotation before the snapshot with --roster FILE. If the shares were not rotated, add --generation ${candidates[0]?.generation ?? 0}.`,
+      },
+    );
+  }
+  if (newest === undefined) throw noFit(snapshot, 'no generation of the roster has these');
+  if (plausible.length === 1 || (newest === currentFit && wasProvedBefore(current, snapshot.taken))) return newest;
+  const numbers = plausible.map((one) => one.generation).join(', ');
   throw new QuorateError('roster-invalid', `the snapshot's shares may be of several generations: ${numbers}`, {
     hint: `Name the generation that was in use on ${snapshot.taken.slice(0, 10)} with --generation N. quorate ceremony records lists the rotations.`,
   });
@@ -84,7 +96,7 @@ function rebuildGeneration(current: Roster, generation: number, { quorum }: Keys
   };
 }
 
-const sharesAShare = (one: Roster, other: Roster): boolean =>
+export const haveCommonShare = (one: Roster, other: Roster): boolean =>
   one.shares.some(({ fingerprint }) => other.shares.some((entry) => entry.fingerprint.sha256 === fingerprint.sha256));
 
 /** A rotation proves its new shares shortly before they take effect, and takes a snapshot in between. */
@@ -93,11 +105,11 @@ const ROTATION_MARGIN_MS = 24 * 3_600_000;
 const wasProvedBefore = ({ shares }: Roster, taken: string): boolean =>
   shares.some((one) => Date.parse(one['proved-at'] ?? '') + ROTATION_MARGIN_MS < Date.parse(taken));
 
-function noFit(keys: Keys, what: string): QuorateError {
+function noFit(keys: Keys, mismatch: string): QuorateError {
   const kind = keys.seal === 'shamir' ? 'unseal' : 'recovery';
   return new QuorateError(
     'roster-invalid',
-    `the snapshot has ${describeQuorum(keys.quorum)} ${kind} shares, unlike ${what}`,
+    `the snapshot has ${describeQuorum(keys.quorum)} ${kind} shares, and ${mismatch}`,
     { hint: "It may be another cluster's snapshot. Otherwise name the roster of its time with --roster FILE." },
   );
 }

@@ -1,5 +1,5 @@
 import { basename } from 'node:path';
-import { QuorateError } from '../../core/errors.ts';
+import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { inspectSnapshot, readChunks, type SnapshotFacts } from './inspect.ts';
 import { type Manifest, MANIFEST_SUFFIX, readManifest } from './manifest.ts';
 
@@ -12,7 +12,7 @@ export interface SnapshotFile extends SnapshotFacts {
 
 /**
  * Reads a snapshot to its end, and compares it with its manifest, where it has one.
- * @throws QuorateError `snapshot-invalid`, `file-missing`, `file-invalid`, `document-invalid`.
+ * @throws QuorateError `snapshot-invalid`, `file-missing`, `file-invalid`.
  */
 export async function loadSnapshot(path: string): Promise<SnapshotFile> {
   if (path.endsWith(MANIFEST_SUFFIX)) {
@@ -20,12 +20,19 @@ export async function loadSnapshot(path: string): Promise<SnapshotFile> {
       hint: `Name the snapshot itself: ${basename(path, MANIFEST_SUFFIX)}`,
     });
   }
-  const manifest = await readManifest(path);
+  const without = `To use the snapshot without its manifest, move ${basename(path)}${MANIFEST_SUFFIX} away.`;
+  const manifest = await readManifest(path).catch((error: unknown) => {
+    if (!isQuorateError(error, 'document-invalid')) throw error;
+    throw new QuorateError('snapshot-invalid', `the manifest of ${path} is damaged`, {
+      faults: error.faults,
+      hint: without,
+    });
+  });
   const facts = await inspectSnapshot(readChunks(path), path);
   if (manifest === undefined) return { ...facts, path, manifest };
   if (manifest.digest !== facts.digest) {
     throw new QuorateError('snapshot-invalid', `${path} is not the snapshot that its manifest describes`, {
-      hint: `Its SHA-256 differs. Find out which file was replaced. To use the snapshot anyway, move ${basename(path)}${MANIFEST_SUFFIX} away.`,
+      hint: `Its SHA-256 differs. Find out which file was replaced. ${without}`,
     });
   }
   return { ...facts, path, manifest, flavour: manifest.server, version: manifest.version || facts.version };

@@ -3,6 +3,7 @@ import type { Secret } from '../../core/secret.ts';
 import { FLAVOUR_NAMES, type Flavour } from '../../vault/flavour.ts';
 import type { Peer, Session } from '../../vault/peer.ts';
 import { payloadOf } from '../../vault/responses.ts';
+import { findSealFailure } from '../../vault/seal-failure.ts';
 import { success } from '../../vault/session.ts';
 import { failed, type Finding, passed } from '../findings.ts';
 import type { PreflightRun, Run } from '../kind.ts';
@@ -14,6 +15,7 @@ import { shareText } from '../share.ts';
 import { shownCustodians } from '../taking-part.ts';
 import { appliesSnapshot } from './applied.ts';
 import type { SnapshotFile } from './load.ts';
+import { collectSnapshotShares, OTHER_GENERATION, recordOpens } from './shares.ts';
 import type { TemporarySeal, TemporaryServer } from './temporary-server.ts';
 import { Throwaway, throwawaySize } from './throwaway.ts';
 import { FORCE_RESTORE_PATH, uploadSnapshot } from './upload.ts';
@@ -37,7 +39,7 @@ export interface OpenRequest {
 
 /**
  * Opens a snapshot with its shares on a temporary server, records that, and calls `use` with a recovery token.
- * @throws QuorateError `shares-wrong`, `program-missing`, `program-failed`; a `SealFailure`.
+ * @throws QuorateError `shares-wrong`, `program-missing`, `program-failed`, `server-error`.
  */
 export async function withOpenSnapshot<T>(
   run: Run,
@@ -46,15 +48,15 @@ export async function withOpenSnapshot<T>(
 ): Promise<T> {
   const { snapshot, flavour, set, held } = request;
   if (run.temporaryServers === undefined) throw new QuorateError('bug', 'this run cannot start a server');
-  const server = await run.temporaryServers.start(flavour);
+  const server = await run.temporaryServers.start(flavour, request.seal);
   try {
     const { version } = await server.peer.sealStatus({ signal: run.signal });
     const program = `${FLAVOUR_NAMES[flavour]} ${version}`;
     await run.people.progress(`loading the snapshot into a temporary ${program}`, async () => {
       await load(run, server, snapshot);
-      await server.restartInRecoveryMode(request.seal);
+      await server.restartInRecoveryMode();
     });
-    await held.collect(run, set, snapshot.quorum.threshold);
+    await collectSnapshotShares(run, held, set, snapshot.quorum.threshold);
     const token = await generateRecoveryToken(run, server.peer, held);
     const session = server.peer.session(token);
     token.wipe();
@@ -98,6 +100,12 @@ async function generateRecoveryToken({ signal }: Run, peer: Peer, held: HeldShar
       const reply = await session.request('PUT', `${GENERATE}/update`, { key, nonce }, { signal }).finally(() => {
         key.wipe();
       });
+      const sealFailure = findSealFailure(peer.name, reply);
+      if (sealFailure !== undefined) {
+        throw new QuorateError('server-error', sealFailure.message, {
+          hint: "The cluster is not affected. Check that the seal's file names the key of the snapshot's time, and that this machine may decrypt with it.",
+        });
+      }
       const answer = readAnswer(peer.name, reply);
       if (answer.kind === 'counted') continue;
       if (answer.kind === 'complete') return decodeToken(answer.made.encoded ?? '', otp, 'recovery');
@@ -105,7 +113,7 @@ async function generateRecoveryToken({ signal }: Run, peer: Peer, held: HeldShar
       const said = reply.errors.join('; ');
       if (answer.kind === 'wrong set' && !/unable to retrieve stored keys(?!: invalid key)|barrier/.test(said)) {
         throw new QuorateError('shares-wrong', 'the shares given do not open the snapshot', {
-          hint: 'A snapshot opens only with the shares of its time. Name their generation with --generation N.',
+          hint: OTHER_GENERATION,
         });
       }
       throw new QuorateError('server-error', `the temporary server cannot open the snapshot: ${said}`.slice(0, 390), {
@@ -119,16 +127,13 @@ async function generateRecoveryToken({ signal }: Run, peer: Peer, held: HeldShar
   }
 }
 
-async function recordOpened(
-  run: Run,
-  { set: { roster }, held, snapshot }: OpenRequest,
-  program: string,
-): Promise<void> {
+async function recordOpened(run: Run, { set, held, snapshot }: OpenRequest, server: string): Promise<void> {
   const holders = held.list.map(({ admission, share }) => admission.holder ?? `x ${share.x}`);
-  if (roster !== undefined) for (const event of shownCustodians(run.events, roster, holders)) await run.record(event);
-  const finding = `these shares open the snapshot: ${holders.join(', ')}`.slice(0, 390);
-  const facts = { digest: snapshot.digest, server: program, generation: roster?.generation ?? null };
-  await run.record({ event: 'check', code: 'snapshot-opens', ok: true, finding, facts });
+  if (set.roster !== undefined) {
+    for (const event of shownCustodians(run.events, set.roster, holders)) await run.record(event);
+  }
+  const finding = `these shares open the snapshot: ${holders.join(', ')}`;
+  await recordOpens(run, set, finding, { digest: snapshot.digest, server });
   run.people.say(`  ${finding}`);
 }
 

@@ -15,7 +15,7 @@ export interface TemporaryServer {
   /** @throws QuorateError `program-failed` with the end of its log, if it has exited. */
   assertRunning(): Promise<void>;
   /** @throws QuorateError `program-failed`. */
-  restartInRecoveryMode(seal: TemporarySeal | undefined): Promise<void>;
+  restartInRecoveryMode(): Promise<void>;
   /** Stops it, and deletes its data. */
   remove(): Promise<void>;
 }
@@ -23,6 +23,9 @@ export interface TemporaryServer {
 export interface TemporaryServers {
   /** Returns the path of the server's program. @throws QuorateError `program-missing`. */
   findProgram(flavour: Flavour): Promise<string>;
-  /** @throws QuorateError `program-missing`, `program-failed`. */
-  start(flavour: Flavour): Promise<TemporaryServer>;
+  /**
+   * @param seal the seal that the server gets in recovery mode, and only there.
+   * @throws QuorateError `program-missing`, `program-failed`; `usage` for a variable that is not set.
+   */
+  start(flavour: Flavour, seal?: TemporarySeal): Promise<TemporaryServer>;
 }

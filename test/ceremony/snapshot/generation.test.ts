@@ -52,6 +52,12 @@ describe('findRoster', () => {
     expect(findRoster(snapshot(5, 3), { current: THIRD, fromManifest: SECOND, generation: 3 })).toEqual(THIRD);
   });
 
+  it('never assumes a roster that was in doubt when the snapshot was saved', () => {
+    expect(() => findRoster(snapshot(3, 2), { current: FIRST, doubted: FIRST })).toThrow('keys had changed');
+    expect(findRoster(snapshot(3, 2), { current: FIRST, doubted: FIRST, generation: 1 })).toEqual(FIRST);
+    expect(findRoster(snapshot(5, 3), { current: THIRD, doubted: SECOND })).toEqual(THIRD);
+  });
+
   it('counts shares that were never enrolled as unlisted', () => {
     const current = rotate({ ...FIRST, shares: FIRST.shares.slice(0, 2), unlisted: 1 }, roster(2, 5, 3));
     expect(findRoster(snapshot(3, 2), { current })).toMatchObject({ generation: 1, unlisted: 1 });
@@ -62,10 +68,10 @@ describe('findRoster', () => {
   });
 
   it('refuses a roster that contradicts the snapshot', () => {
-    expect(() => findRoster(snapshot(7, 6), { current: THIRD })).toThrow('unlike any generation');
+    expect(() => findRoster(snapshot(7, 6), { current: THIRD })).toThrow('no generation of the roster');
     expect(() => findRoster(snapshot(3, 2), { current: THIRD, named: SECOND })).toThrow(
-      'unlike the roster that was named',
+      'the roster that was named has others',
     );
-    expect(() => findRoster(snapshot(3, 2), { current: THIRD, generation: 3 })).toThrow('unlike generation 3');
+    expect(() => findRoster(snapshot(3, 2), { current: THIRD, generation: 3 })).toThrow('no generation 3');
   });
 });

@@ -1,7 +1,8 @@
 import { dirname, join, resolve } from 'node:path';
+import { defined } from '../../../core/defined.ts';
 import { readText } from '../../../core/files/files.ts';
 import { acceptOptions, remoteOption } from '../ceremony-setting.ts';
-import { clusterChoice, clusterOptions } from '../../../cli/cluster-options.ts';
+import { clusterChoice, clusterOptions, loginOption } from '../../../cli/cluster-options.ts';
 import { defineCommand } from '../../../cli/command.ts';
 import { shareOptions } from '../share-sources.ts';
 
@@ -11,6 +12,7 @@ export const command = defineCommand({
   options: {
     ...shareOptions,
     ...clusterOptions,
+    ...loginOption,
     'longest-wait': acceptOptions['longest-wait'],
     ...remoteOption,
     'script-folder': { value: 'DIR', description: 'where the files are that the script names, if it was moved since' },
@@ -35,8 +37,9 @@ export const command = defineCommand({
     const opened = openingOf(lines);
     const loaded = await loadScript(await readText(join(place.folder, SCRIPT_FILE)), SCRIPT_FILE);
     // A single server was not called by a name of quorate.yaml.
-    const choice = clusterChoice(values);
-    const cluster = await context.cluster(Object.keys(choice).length > 0 ? choice : { cluster: opened.cluster });
+    const { login, ...choice } = clusterChoice(values);
+    const servers = Object.keys(choice).length > 0 ? choice : { cluster: opened.cluster };
+    const cluster = await context.cluster({ ...servers, ...defined({ login }) });
     const named = values['script-folder'];
     const scriptFile = opened.scriptFile ?? SCRIPT_FILE;
     const scriptFolder = named === undefined ? dirname(resolve(context.cwd, scriptFile)) : resolve(context.cwd, named);

@@ -10,6 +10,6 @@ export function temporaryServersOf(context: Context): TemporaryServers {
   };
   return {
     findProgram: async (flavour) => (await load()).findProgram(flavour),
-    start: async (flavour) => (await load()).start(flavour),
+    start: async (flavour, seal) => (await load()).start(flavour, seal),
   };
 }

@@ -1,5 +1,5 @@
 import { defineCommand } from '../../../cli/command.ts';
-import { clusterChoice } from '../../../cli/cluster-options.ts';
+import { clusterChoice, loginOption } from '../../../cli/cluster-options.ts';
 import { conductShort, wholeClusterOptions } from '../short-ceremony.ts';
 import { generationOptions, snapshotEntries } from './options.ts';
 
@@ -17,6 +17,7 @@ export const command = defineCommand({
     },
     ...generationOptions,
     ...wholeClusterOptions,
+    ...loginOption,
   },
   examples: [
     { command: 'quorate snapshot restore prod.snap', text: 'onto new servers, or servers that no longer unseal' },

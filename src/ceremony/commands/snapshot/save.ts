@@ -1,5 +1,5 @@
 import { resolve } from 'node:path';
-import { clusterChoice, clusterOptions } from '../../../cli/cluster-options.ts';
+import { clusterChoice, clusterOptions, loginOption } from '../../../cli/cluster-options.ts';
 import { defineCommand } from '../../../cli/command.ts';
 import { EXIT, QuorateError } from '../../../core/errors.ts';
 import { shownPath, tableLines } from '../../../core/layout.ts';
@@ -21,6 +21,7 @@ export const command = defineCommand({
     address,
     ca,
     pin,
+    ...loginOption,
   },
   examples: [{ command: 'quorate snapshot save /var/backups/vault --keep 48', text: 'from an hourly timer' }],
   async run(context, values, [directory = '']) {
@@ -32,9 +33,10 @@ export const command = defineCommand({
     const cluster = await context.cluster(clusterChoice(values));
     const held = context.heldLogin(cluster);
     const place = await ceremonyPlace(context, cluster, undefined, held.login);
-    const saved = await output
-      .progress(`saving a snapshot of ${cluster.name}`, () => saveSnapshot({ ...place, signal }, folder))
-      .finally(() => endLogin(context, held));
+    const save = (): ReturnType<typeof saveSnapshot> => saveSnapshot({ ...place, signal }, folder);
+    // cron mails everything that a job writes to standard error.
+    const saving = context.prompts.interactive ? output.progress(`saving a snapshot of ${cluster.name}`, save) : save();
+    const saved = await saving.finally(() => endLogin(context, held));
     const { path, manifest } = saved;
     const warning = checkRoster(manifest, place.roster);
     // Older snapshots may be the only ones whose shares are known.

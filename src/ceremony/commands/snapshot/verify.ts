@@ -74,6 +74,7 @@ async function checkFile({ output, cwd }: Context, path: string): Promise<undefi
     ...tableLines([
       ['checksums', output.paint.good('ok')],
       ['manifest', manifest === undefined ? 'none' : `${output.paint.good('ok')}, cluster ${manifest.cluster}`],
+      ...(manifest?.['cluster-id'] === undefined ? [] : [['cluster id', manifest['cluster-id']]]),
       ['taken', `${minuteOf(taken)} UTC, by ${FLAVOUR_NAMES[flavour]} ${version ?? ''}`],
       ['contents', `${entries} entries, ${size} bytes, Raft index ${snapshot.raftIndex}`],
       ['seal', seal],

@@ -17,13 +17,15 @@ const OLD_PROCESS_GRACE_MS = 10_000;
 /** A peer that is sealed again after this many unseals is in a crash loop. */
 const MAX_UNSEALS = 3;
 
+type Expectation = Pick<RestartScript, 'to-version' | 'timeout-seconds'>;
+
 interface Problem {
   readonly message: string;
   readonly fix: string;
 }
 
 /** Describes how a restarted peer differs from the expected one. Such a peer gets no shares. */
-export function findProblem(seal: SealStatus, baseline: Baseline, script: RestartScript): Problem | undefined {
+export function findProblem(seal: SealStatus, baseline: Baseline, script: Expectation): Problem | undefined {
   if (!seal.initialised) {
     return {
       message: 'came back without its data',
@@ -44,15 +46,14 @@ export function findProblem(seal: SealStatus, baseline: Baseline, script: Restar
   }
   const expected = script['to-version'] ?? baseline.version;
   if (expected === '' || isVersion(seal.version, expected)) return undefined;
-  const planned = script['to-version'] === undefined ? ' A planned upgrade needs --to-version.' : '';
   return {
     message: `came back with version ${seal.version}, not ${expected}`,
-    fix: `Install version ${expected} on it.${planned}`,
+    fix: `To keep this version, run quorate unseal, then a new quorate restart --to-version ${seal.version}. Otherwise install ${expected} on it.`,
   };
 }
 
 interface BringBack {
-  readonly script: RestartScript;
+  readonly script: Expectation;
   readonly baseline: Baseline;
   readonly held: HeldShares;
 }

@@ -9,12 +9,11 @@ import { takeLock } from '../../lock-steps.ts';
 import { tookLock } from '../../lock.ts';
 import { lookUntil } from '../../look-until.ts';
 import { HeldShares } from '../../quorum/held-shares.ts';
-import { presentShares } from '../../quorum/share-set.ts';
-import { shareDrill } from '../../rotation/drill.ts';
 import { sealEncrypts } from '../../rotation/seal-encrypts.ts';
 import { isOpen, type PeerSurvey, surveyCluster, surveyPeer } from '../../survey.ts';
 import { bringBack, findProblem } from './bring-back.ts';
 import { isRestarted, readBaseline, recordStopping } from './progress.ts';
+import { proveShares } from './prove-shares.ts';
 import { isVersion, type RestartScript } from './script.ts';
 
 const MAX_STEP_DOWNS = 4;
@@ -69,26 +68,14 @@ export class RollingRestart {
   }
 
   /**
-   * Proves that a stopped peer can be unsealed again. An unsealed server accepts any text as a share, so the shares are
-   * tried in a drill. An auto-unseal seal is tried every time, because its key service may fail at any moment.
+   * Proves that a stopped peer can be unsealed again. Shares are proved once. An auto-unseal seal
+   * is tried every time, because its key service may fail at any moment.
    */
   async proveUnseal(run: Run): Promise<void> {
     if (this.#areSharesProved) return;
     const seal = await (await activePeer(run)).sealStatus({ signal: run.signal });
     if (seal.recoverySeal) return assertSealEncrypts(run);
-    const set = presentShares(run, 'the shares');
-    const isInRoom = run.remote === undefined;
-    if (isInRoom) await this.held.collect(run, set, seal.threshold);
-    const options = { refusalIsAnswer: true, tolerate: isAccepted(run, 'reachable') || isAccepted(run, 'unsealed') };
-    const { opens, givers } = await shareDrill(isInRoom ? this.held.replay(run) : run, 'rotate-root-key', set, options);
-    if (!opens) {
-      throw new QuorateError('shares-wrong', 'the shares given do not unseal the cluster', {
-        hint: 'Restart no peer: it would stay sealed. Resume the ceremony with the shares of the latest rotation.',
-      });
-    }
-    const finding = `these shares unseal the cluster: ${givers.join(', ')}`.slice(0, 390);
-    await run.record({ event: 'check', code: 'shares', ok: true, finding });
-    run.people.say(`  ${finding}`);
+    await proveShares(run, this.held, seal.threshold);
     this.#areSharesProved = true;
   }
 

@@ -1,6 +1,8 @@
 import * as v from 'valibot';
 import { COMMON, filePath, line, peerName, restartCommand } from '../../script.ts';
 
+export const DEFAULT_TIMEOUT_SECONDS = 300;
+
 export const restartScript = v.strictObject({
   'ceremony': v.literal('restart'),
   ...COMMON,
@@ -11,7 +13,10 @@ export const restartScript = v.strictObject({
   /** Default: all peers. */
   'peers': v.optional(v.pipe(v.array(peerName), v.minLength(1))),
   /** How long a restarted peer may take to answer, and again to catch up. */
-  'timeout-seconds': v.optional(v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(86_400)), 300),
+  'timeout-seconds': v.optional(
+    v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(86_400)),
+    DEFAULT_TIMEOUT_SECONDS,
+  ),
   /** Where the snapshot from before an upgrade goes, and what becomes of it. */
   'snapshot': v.optional(v.strictObject({ folder: v.optional(filePath), kept: line, destroyed: line })),
 });

@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { assertFault, EXIT, isUnanswered, QuorateError } from '../../../core/errors.ts';
 import { writeExclusive } from '../../../core/files/files.ts';
 import type { Peer } from '../../../vault/peer.ts';
-import { note } from '../../acts.ts';
+import { haveDone, note } from '../../acts.ts';
 import { isAccepted } from '../../findings.ts';
 import type { Run, Step } from '../../kind.ts';
 import { activePeer, withLogin } from '../../leadership.ts';
@@ -19,18 +19,20 @@ import { createManifest, MANIFEST_SUFFIX, renderManifest } from '../../snapshot/
 import { TEMPORARY_SERVER, withOpenSnapshot } from '../../snapshot/recovery-mode.ts';
 import { FORCE_RESTORE_PATH, uploadSnapshot, wasCutOff } from '../../snapshot/upload.ts';
 import { isOpen, surveyCluster } from '../../survey.ts';
+import { proveShares } from '../restart/prove-shares.ts';
 import { readLockTime } from '../restore/lock-time.ts';
-import { isRestored, recordRestored, type RestorePlan } from '../restore/plan.ts';
+import { isRestored, recordRestored, type RestorePlan, SENDING } from '../restore/plan.ts';
 import { restartOutdated, unsealRestored } from './peers.ts';
 import { needsForce } from './preflight.ts';
 import type { RestoreSnapshotScript } from './script.ts';
+import { keepsStaleStandbys } from './standbys.ts';
 
 /*
  * A server answers a restore before it applies it, and never reports the result. The ceremony lock is the witness: it
  * was written after the snapshot, so the cluster holds the snapshot once the lock's entry has gone back in time.
  */
 
-const SENDING = 'restore-sending';
+const CONFIRMED = 'restore-confirmed';
 const FORCED = 'forced';
 const MAX_UPLOADS = 3;
 /** A server stops serving at once when it begins to apply a snapshot. After this long, it never will. */
@@ -50,19 +52,17 @@ export function inPlaceSteps(script: RestoreSnapshotScript, plan: RestorePlan, h
       title: "the cluster's current state is saved, and the snapshot is checked against it",
       who: 'administrator',
       done: isInFlight,
-      run: (run) => saveCurrentState(run, script),
+      async run(run) {
+        await confirmIfResumed(run);
+        await saveCurrentState(run, script);
+      },
     },
     {
       id: 'prove',
-      title: 'a snapshot from before a rotation is opened with its shares on a temporary server first',
+      title: 'shares that will be needed are proved first; those from before a rotation on a temporary server',
       who: 'custodians',
       done: isInFlight,
-      async run(run) {
-        if (recordedChoice(run)?.[FORCED] !== true || isAccepted(run, TEMPORARY_SERVER)) return;
-        const { snapshot } = await resumeChoice(run, script);
-        const { set } = await plan.source(run);
-        await withOpenSnapshot(run, { snapshot, flavour: snapshot.flavour, set, held }, () => Promise.resolve());
-      },
+      run: (run) => prepareUnseal(run, script, plan, held),
     },
     {
       id: 'restore',
@@ -75,6 +75,45 @@ export function inPlaceSteps(script: RestoreSnapshotScript, plan: RestorePlan, h
   return [{ ...lockStep, done: isInFlight }, ...steps.map((step) => freeingOnError(step, (run) => !isInFlight(run)))];
 }
 
+/** The cluster may have served for days since this ceremony was confirmed, and nothing of it has taken effect yet. */
+async function confirmIfResumed(run: Run): Promise<void> {
+  const session = run.events.findLastIndex(({ event }) => event === 'ceremony.resumed');
+  if (session < 0 || checksOf(run.events.slice(session), CONFIRMED).length > 0) return;
+  const question = `The snapshot has not been restored. Doing it now discards everything written to ${run.cluster.name} since it was taken.`;
+  if (!(await run.people.acceptException(question, 'restore'))) {
+    throw new QuorateError(
+      'ceremony-interrupted',
+      'the snapshot was not restored, and the restore was not confirmed again',
+      {
+        hint: "The cluster's data is unchanged. If the restore is still wanted, resume it at a terminal, or start a new one.",
+      },
+    );
+  }
+  await run.record({ event: 'check', code: CONFIRMED, ok: true, finding: 'the resumed restore was confirmed again' });
+}
+
+/** Makes sure that the peers which have to be restarted after the restore can be restarted, and unsealed. */
+async function prepareUnseal(
+  run: Run,
+  script: RestoreSnapshotScript,
+  plan: RestorePlan,
+  held: HeldShares,
+): Promise<void> {
+  const { snapshot } = await resumeChoice(run, script);
+  const seal = await (await activePeer(run)).sealStatus({ signal: run.signal });
+  const restartsStandbys = keepsStaleStandbys(seal, run.cluster);
+  if (restartsStandbys && plan.restartCommand === undefined) {
+    const say = 'Be ready to restart each standby right after the restore. Without a terminal, use --restart-command.';
+    await haveDone(run, say);
+  }
+  if (recordedChoice(run)?.[FORCED] !== true) {
+    if (restartsStandbys && !seal.recoverySeal) await proveShares(run, held, seal.threshold);
+  } else if (!isAccepted(run, TEMPORARY_SERVER)) {
+    const { set } = await plan.source(run);
+    await withOpenSnapshot(run, { snapshot, flavour: snapshot.flavour, set, held }, () => Promise.resolve());
+  }
+}
+
 async function saveCurrentState(run: Run, script: RestoreSnapshotScript): Promise<void> {
   await takeSnapshot(run, {});
   const file = linesOf(run.events, 'snapshot').at(-1)?.file;
@@ -84,7 +123,10 @@ async function saveCurrentState(run: Run, script: RestoreSnapshotScript): Promis
   const manifest = createManifest(live, { cluster: run.cluster, seal, roster: run.roster });
   await writeExclusive(`${file}${MANIFEST_SUFFIX}`, renderManifest(manifest));
   const choice = await chooseSnapshot(run, script, live);
-  await recordChoice(run, choice, { [FORCED]: needsForce(choice.snapshot, live) });
+  await recordChoice(run, choice, {
+    [FORCED]: needsForce(choice.snapshot, live),
+    'current keys': choice.snapshot.keyId === live.keyId,
+  });
 }
 
 async function restore(run: Run, script: RestoreSnapshotScript, plan: RestorePlan): Promise<void> {
@@ -98,6 +140,7 @@ async function restore(run: Run, script: RestoreSnapshotScript, plan: RestorePla
           hint: 'Nothing was changed. Check the log and the free disk space of the active node, and resume the ceremony.',
         });
       }
+      await confirmIfResumed(run);
       // The cluster has gone on serving since the last one.
       await saveCurrentState(run, script);
     }
@@ -220,7 +263,7 @@ async function readWitness(run: Run, peer: Peer, isFresh: boolean): Promise<'app
     if (error.exit !== EXIT.denied) return undefined;
     if (isFresh) return 'applied';
     throw new QuorateError(error.code, error.message, {
-      hint: 'The snapshot may have replaced this login. Log in as you did when it was taken, and resume the ceremony.',
+      hint: 'The snapshot may have replaced this login. Resume the ceremony with a login from before the snapshot: --login.',
     });
   }
   if (time === before) return 'unchanged';

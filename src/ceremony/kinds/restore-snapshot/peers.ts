@@ -8,6 +8,7 @@ import { type Run, runWith, type Step } from '../../kind.ts';
 import { activePeer } from '../../leadership.ts';
 import { lookUntil } from '../../look-until.ts';
 import { describeQuorum, isSameQuorum } from '../../snapshot/inspect.ts';
+import { collectSnapshotShares } from '../../snapshot/shares.ts';
 import { describeState, isOpen, type PeerSurvey, sealOf, surveyPeers } from '../../survey.ts';
 import { assertOneCluster } from '../../unseal/identity.ts';
 import { named } from '../../unseal/target.ts';
@@ -35,7 +36,7 @@ function waitForAll(
 }
 
 /** The other peers join the restored one, or are unsealed again, and catch up. */
-export function peersStep(plan: RestorePlan): Step {
+export function peersStep(plan: RestorePlan, { isInPlace }: { readonly isInPlace: boolean }): Step {
   return {
     id: 'peers',
     title: 'every peer is a member of the restored cluster, is unsealed, and has caught up',
@@ -44,7 +45,8 @@ export function peersStep(plan: RestorePlan): Step {
     async run(run) {
       const source = await plan.source(run);
       const { peers } = run.cluster;
-      for (const { peer, state } of await survey(run, peers)) if (state === 'unreachable') await startEmpty(run, peer);
+      for (const { peer, state } of await survey(run, peers))
+        if (state === 'unreachable') await startPeer(run, peer, isInPlace);
       await restartOutdated(run, plan, source);
       for (const { peer, state } of await survey(run, peers)) {
         if (state !== 'uninitialised') continue;
@@ -67,10 +69,12 @@ export function peersStep(plan: RestorePlan): Step {
   };
 }
 
-async function startEmpty(run: Run, peer: Peer): Promise<void> {
+async function startPeer(run: Run, peer: Peer, hasData: boolean): Promise<void> {
   await askUntil(run, {
-    say: `Start the server of ${peer.name}, and no other, with a new empty data folder. It joins the restored cluster.`,
-    task: { action: 'start-empty', peer: peer.name },
+    say: hasData
+      ? `Start the servers that are down: ${peer.name}.`
+      : `Start the server of ${peer.name}, and no other, with a new empty data folder. It joins the restored cluster.`,
+    task: { action: hasData ? 'restart' : 'start-empty', peer: peer.name },
     why: async () => {
       const seal = await sealOf(peer, { signal: run.signal, timeout: REQUEST_TIMEOUT_MS });
       return seal === undefined ? `${peer.name} does not answer` : undefined;
@@ -109,7 +113,7 @@ export async function unsealRestored(run: Run, plan: RestorePlan, source: Restor
   if (source.opensItself || sealed.length === 0) return;
   const { set } = source;
   const held = run.remote === undefined ? plan.held : undefined;
-  await held?.collect(run, set, source.quorum?.threshold ?? 0);
+  if (held !== undefined) await collectSnapshotShares(run, held, set, source.quorum?.threshold ?? 0);
   const refused: Run['people']['refused'] = (error) =>
     isQuorateError(error, 'shares-wrong') ? Promise.reject(missedRestore(error.message)) : run.people.refused(error);
   const options = held === undefined ? { set } : { set, kept: held.list };

@@ -16,10 +16,16 @@ import { FORCE_RESTORE_PATH } from '../../snapshot/upload.ts';
 import { isOpen, type PeerSurvey, surveyCluster } from '../../survey.ts';
 import { chosenPeer } from '../restore/plan.ts';
 import type { RestoreSnapshotScript } from './script.ts';
+import { keepsStaleStandbys } from './standbys.ts';
 
 const SURVEY_TIMEOUT_MS = 10_000;
 /** About as much as a slow link carries within the listener's default `http_read_timeout`. */
 const LARGE_SNAPSHOT_BYTES = 30e6;
+
+const STALE_STANDBYS = notice(
+  'standbys',
+  "OpenBao's standbys keep their old mounts and policies, so they are restarted afterwards. That needs an operator at the terminal, or --restart-command.",
+);
 
 /** @throws QuorateError `snapshot-invalid`, `cluster-mismatch`, `roster-invalid`: these cannot be accepted. */
 export async function restorePreflight(script: RestoreSnapshotScript, run: PreflightRun): Promise<readonly Finding[]> {
@@ -81,6 +87,9 @@ async function checkInPlace(
       ),
       ...(isForced ? [await checkTemporaryServer(run, snapshot.flavour)] : []),
       ...listNotices(snapshot),
+      ...(keepsStaleStandbys(await session.peer.sealStatus({ signal: run.signal }), run.cluster)
+        ? [STALE_STANDBYS]
+        : []),
     ];
   });
   return [...reachable(surveys), ...findings];
@@ -97,7 +106,7 @@ async function checkCapability(run: PreflightRun, session: Session, path: string
   return failed(
     'rights',
     `the login lacks ${needed} on ${path}`,
-    'Add it to a policy of the login, with a plan of quorate root-token if nobody else may. See docs/snapshots.md.',
+    "Use an administrator's token with --login token, or have custodians grant it as docs/snapshots.md shows.",
   );
 }
 

@@ -5,6 +5,7 @@ import { askUntil } from '../../by-hand.ts';
 import type { Run, Step } from '../../kind.ts';
 import { activePeer } from '../../leadership.ts';
 import { lookUntil } from '../../look-until.ts';
+import { linesOf } from '../../record/events.ts';
 import { appliesSnapshot } from '../../snapshot/applied.ts';
 import { type Throwaway, type ThrowawayKeys, throwawaySize } from '../../snapshot/throwaway.ts';
 import { FORCE_RESTORE_PATH, uploadSnapshot, wasCutOff } from '../../snapshot/upload.ts';
@@ -39,6 +40,9 @@ export function emptyStep(plan: RestorePlan): Step {
           'Stop the servers of ALL peers. Move each data folder aside, and delete none of them: they are the only ' +
           'copy of what was written since the snapshot.';
         await haveDone(run, say, { fields: [ASIDE], task: { action: 'set-data-aside' } });
+      }
+      if (linesOf(run.events, 'request').some(({ request }) => request === 'PUT sys/init')) {
+        run.people.say(`  ${peer.name} holds only throwaway data from the interrupted attempt, which can be deleted.`);
       }
       await askUntil(run, {
         say:

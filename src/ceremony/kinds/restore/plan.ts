@@ -39,6 +39,8 @@ export interface RestorePlan {
 }
 
 const RESTORED = 'restored';
+/** The code of the check that is recorded before a snapshot is sent to a serving cluster. */
+export const SENDING = 'restore-sending';
 
 /** Returns the peer that starts empty. @throws QuorateError `usage` when the cluster has no such peer. */
 export function chosenPeer(run: Pick<Run, 'cluster'>, plan: Pick<RestorePlan, 'peer'>): Peer {

@@ -1,4 +1,5 @@
 import { assertFault } from '../../../core/errors.ts';
+import { counted } from '../../../core/layout.ts';
 import type { Session } from '../../../vault/peer.ts';
 import { note } from '../../acts.ts';
 import type { Run, Step } from '../../kind.ts';
@@ -12,6 +13,8 @@ const REMAINS = 'root-tokens';
 
 interface Remains {
   readonly title: string;
+  /** Whether the source's roster may replace the cluster's. Default: it may. */
+  readonly mayReplaceRoster?: (run: Run) => Promise<boolean>;
   /** What people must know about the restored cluster. */
   readonly notes: (run: Run) => Promise<readonly string[]>;
   /** Each removes something that came back with the snapshot. A failure is reported, and stops nothing. */
@@ -19,7 +22,7 @@ interface Remains {
 }
 
 /** What came back with the snapshot and should not have, and what did not come back. */
-export function remainsStep(plan: RestorePlan, { title, notes, cleanUps }: Remains): Step {
+export function remainsStep(plan: RestorePlan, { title, notes, cleanUps, mayReplaceRoster }: Remains): Step {
   return {
     id: 'remains',
     title,
@@ -28,7 +31,7 @@ export function remainsStep(plan: RestorePlan, { title, notes, cleanUps }: Remai
     async run(run) {
       const { roster } = await plan.source(run);
       // quorate.yaml may name the roster of later shares.
-      if (roster !== undefined) await keepRoster(run, roster);
+      if (roster !== undefined && (await mayReplaceRoster?.(run)) !== false) await keepRoster(run, roster);
       for (const text of await notes(run)) await note(run, text);
       const leader = await activePeer(run);
       const session = await attempt(run, () => run.login(leader));
@@ -51,7 +54,7 @@ async function recordTokens(run: Run, tokens: Awaited<ReturnType<typeof rootToke
   const finding =
     count === undefined
       ? 'root tokens were not counted: no login could'
-      : `${count} root tokens came back with the snapshot`;
+      : `${counted(count, 'root token', 'root tokens')} came back with the snapshot`;
   await run.record({
     event: 'check',
     code: REMAINS,

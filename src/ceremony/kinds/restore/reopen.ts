@@ -7,6 +7,7 @@ import { lookUntil } from '../../look-until.ts';
 import { checksOf } from '../../record/events.ts';
 import { restartToOpen } from '../../rotation/opens-itself.ts';
 import { describeQuorum, isSameQuorum, type Quorum } from '../../snapshot/inspect.ts';
+import { collectSnapshotShares, recordOpens } from '../../snapshot/shares.ts';
 import { throwawaySize } from '../../snapshot/throwaway.ts';
 import { isOpen, sealOf, surveyPeer } from '../../survey.ts';
 import { assertOneCluster } from '../../unseal/identity.ts';
@@ -117,9 +118,9 @@ export function unsealStep(plan: RestorePlan): Step {
       if (!seal.sealed) return;
       const { set } = source;
       const held = run.remote === undefined ? plan.held : undefined;
-      await held?.collect(run, set, seal.threshold);
+      if (held !== undefined) await collectSnapshotShares(run, held, set, seal.threshold);
       const [still] = await unsealPeers(run, [{ peer, seal }], held === undefined ? { set } : { set, kept: held.list });
-      if (still === undefined) return;
+      if (still === undefined) return recordOpens(run, set, `the snapshot's shares have unsealed ${peer.name}`);
       throw new QuorateError('not-ready', `${still.peer}: ${still.why}`, {
         hint: 'Resume the ceremony with more of the old shares.',
       });

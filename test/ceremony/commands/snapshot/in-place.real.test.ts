@@ -7,7 +7,7 @@ import { loadRoster } from '../../../../src/ceremony/roster/roster.ts';
 import { examples } from '../../../structure/manual.ts';
 import { transitSeal } from '../../../support/auto-seal.ts';
 import { autoUnsealed } from '../../../support/auto-unseal.ts';
-import { initialisedCluster, type LiveCluster, waitForVoters } from '../../../support/cluster.ts';
+import { callPeer, initialisedCluster, type LiveCluster, waitForVoters } from '../../../support/cluster.ts';
 import { faultsOf } from '../../../support/completion.ts';
 import { startCuttingProxy } from '../../../support/cutting-proxy.ts';
 import { lastRecord, layDesk } from '../../../support/desk.ts';
@@ -25,7 +25,9 @@ import { errorCode, startQuorate } from '../../../support/quorate.ts';
 import { expectServing } from '../../../support/recovery-page.ts';
 import { valueOf, writeValue } from '../../../support/recovery.ts';
 import { OPEN, standings } from '../../../support/sealed.ts';
+import { FLAVOUR } from '../../../support/server.ts';
 import { saveSnapshot, saveWithServerCli } from '../../../support/snapshots.ts';
+import { waitUntil } from '../../../support/wait.ts';
 
 const IN_PLACE = ['--in-place', '--yes'];
 const lockHolder = async (live: LiveCluster): Promise<unknown> =>
@@ -116,6 +118,44 @@ describe('quorate snapshot restore --in-place, with one peer', () => {
   });
 });
 
+describe('quorate snapshot restore --in-place, with three peers', () => {
+  it('leaves no peer that uses a mount or a policy from before the restore', async () => {
+    const live = await initialisedCluster({ voters: true, restores: true });
+    await createOperationsDesk(live);
+    const desk = await createOperationsDesk(live, { token: live.rootToken });
+    const allow = (path: string): Promise<unknown> =>
+      asRoot(live, 'PUT', 'sys/policies/acl/app', { policy: `path "${path}" { capabilities = ["read"] }` });
+    await asRoot(live, 'POST', 'sys/mounts/deleted', { type: 'kv' });
+    await asRoot(live, 'POST', 'deleted/a', { value: 'a' });
+    await writeValue(live, 'secret');
+    await allow('deleted/*');
+    const token = String(
+      at((await asRoot(live, 'POST', 'auth/token/create', { policies: ['app'] })).body, 'auth', 'client_token'),
+    );
+    const file = await saveSnapshot(desk);
+    await asRoot(live, 'DELETE', 'sys/mounts/deleted');
+    await allow('quorate/*');
+    const readEverywhere = (path: string): Promise<number[]> =>
+      Promise.all([0, 1, 2].map(async (index) => (await callPeer(live.cluster, index, 'GET', path, { token })).status));
+    await waitUntil('every peer allows the read', async () =>
+      (await readEverywhere('quorate/data/witness')).every((status) => status === 200),
+    );
+
+    const restore = ['snapshot', 'restore', file, ...IN_PLACE];
+    const needsRestarts = FLAVOUR === 'openbao';
+    if (needsRestarts) expect(errorCode(await desk.run(...restore, ...desk.shares))).toBe('terminal-needed');
+    expect(await readEverywhere('quorate/data/witness')).toEqual([200, 200, 200]);
+    const options = needsRestarts ? ['--restart-command', await serveRestarts(live.cluster), ...desk.shares] : [];
+    const ended = await desk.run(...restore, ...options);
+    expect(ended.status, ended.stderr).toBe(0);
+    // A standby of Vault that has not found the active node yet redirects.
+    await waitUntil('every peer serves the mount', async () =>
+      (await readEverywhere('deleted/a')).every((status) => status === 200),
+    );
+    expect(await readEverywhere('quorate/data/witness')).toEqual([403, 403, 403]);
+  });
+});
+
 describe('quorate snapshot restore --in-place, from before a rotation', () => {
   it('proves the old shares first, and leaves three peers that restart with them', async () => {
     const old = await initialisedCluster({ voters: true, restores: true });
@@ -131,7 +171,10 @@ describe('quorate snapshot restore --in-place, from before a rotation', () => {
     const command = ['--restart-command', await serveRestarts(live.cluster)];
     const unproved = await desk.run('snapshot', 'restore', file, ...IN_PLACE, ...command);
     expect([errorCode(unproved), await valueOf(live)], unproved.stderr).toEqual(['ceremony-interrupted', 'later']);
-    const ended = await desk.resume(...desk.shares);
+    const unconfirmed = await desk.resume(...desk.shares);
+    expect(unwrap(unconfirmed.stderr)).toContain('was not confirmed again');
+    const ended = await desk.run('snapshot', 'restore', file, ...IN_PLACE, ...command, ...desk.shares);
+    expect(unwrap(ended.stderr)).not.toContain('rather resume it');
     expect(ended.status, ended.stderr).toBe(0);
     expect([await standings(old), await valueOf(old)]).toEqual([[OPEN, OPEN, OPEN], 'in the snapshot']);
     expect(await loadRoster(join(desk.folder, 'prod.roster.yaml'))).toEqual(before.roster);

@@ -1,7 +1,7 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { loadRoster } from '../../../../src/ceremony/roster/roster.ts';
+import { loadRoster, renderRoster } from '../../../../src/ceremony/roster/roster.ts';
 import type { ThrowawayCluster } from '../../../../src/rehearsal/cluster.ts';
 import { transitSeal } from '../../../support/auto-seal.ts';
 import { autoUnsealed } from '../../../support/auto-unseal.ts';
@@ -24,6 +24,7 @@ import { expectServing } from '../../../support/recovery-page.ts';
 import { valueOf, writeValue } from '../../../support/recovery.ts';
 import { OPEN, standings } from '../../../support/sealed.ts';
 import { saveSnapshot, saveWithServerCli } from '../../../support/snapshots.ts';
+import { waitUntil } from '../../../support/wait.ts';
 
 /** Empty servers with other addresses, other node ids and another CA. With `joins`, all but the first have retry_join. */
 async function startNewServers(options: {
@@ -45,6 +46,14 @@ const isInitialised = async (cluster: ThrowawayCluster): Promise<unknown> =>
 
 async function expectRestored(live: LiveCluster, value: string): Promise<void> {
   expect([await standings(live), await valueOf(live)]).toEqual([[OPEN, OPEN, OPEN], value]);
+  for (const index of live.cluster.peers.keys()) {
+    const read = (): ReturnType<typeof callPeer> =>
+      callPeer(live.cluster, index, 'GET', 'quorate/data/witness', { token: live.rootToken });
+    await waitUntil(
+      `peer ${index} serves the value`,
+      async () => at((await read()).body, 'data', 'data', 'word') === value,
+    );
+  }
   const members = at((await asRoot(live, 'GET', 'sys/storage/raft/configuration')).body, 'data', 'config', 'servers');
   expect((members as { node_id: string }[]).map(({ node_id: id }) => id).toSorted()).toEqual([
     'new-peer-1',
@@ -78,6 +87,32 @@ describe('quorate snapshot restore, onto new servers', () => {
     await expectServing({ ...old, cluster });
     expect(await loadRoster(join(desk.folder, 'prod.roster.yaml'))).toMatchObject({ generation: 1, threshold: 2 });
     expect(await faultsOf((await lastRecord(desk.folder)).folder)).toEqual([]);
+  });
+
+  it('puts no roster in place whose shares have not opened the snapshot', async () => {
+    const [old, cluster] = await Promise.all([initialisedCluster({ peers: 1 }), freshCluster({ peers: 1 })]);
+    const { roster: stale } = await createOperationsDesk(old);
+    const live = await rotateShares(old, 3, 2);
+    const roster = await readRoster(live, { generation: 2, previous: old.shares });
+    const file = await saveWithServerCli(live);
+    await old.cluster.stop();
+    const desk = await createOperationsDesk(old, { cluster, roster: stale, token: old.rootToken });
+    const right = await createOperationsDesk(live, { cluster, roster, token: old.rootToken });
+    const restore = ['snapshot', 'restore', file, '--restart-command', await serveRestarts(cluster)];
+
+    const early = await desk.run(
+      ...restore,
+      ...right.shares.map((word) => (word.startsWith('-') ? word : join(right.folder, word))),
+    );
+    expect([errorCode(early), await isInitialised(cluster)]).toEqual(['share-unknown', false]);
+    expect(unwrap(early.stderr)).toMatch(/presumably generation 1.*--roster FILE/);
+
+    expect(errorCode(await desk.run(...restore, ...desk.shares))).toBe('shares-wrong');
+    expect((await right.run('unseal', ...right.shares)).status).toBe(0);
+    await writeFile(join(desk.folder, 'prod.roster.yaml'), renderRoster(roster));
+    const resumed = await desk.resume();
+    expect(unwrap(resumed.stderr), resumed.stderr).toContain('The roster stays as it is');
+    expect([resumed.status, (await loadRoster(join(desk.folder, 'prod.roster.yaml'))).generation]).toEqual([0, 2]);
   });
 
   it('restarts peers whose retry_join has reached the throwaway cluster', async () => {

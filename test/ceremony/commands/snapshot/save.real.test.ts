@@ -73,6 +73,18 @@ it('finds a flipped bit, a cut file, and a snapshot that was swapped for another
   }
 });
 
+it('is silent on standard error, and names the way around a damaged manifest', async () => {
+  const saved = await desk.run('snapshot', 'save', 'backups', '--login', 'token');
+  expect([saved.status, saved.stderr]).toEqual([0, '']);
+  const file = join(backups, (await listSnapshots())[0] ?? '');
+  await writeFile(`${file}.manifest.yaml`, 'manifest: 1\n');
+  const ended = await desk.run('snapshot', 'verify', file);
+  expect([errorCode(ended), unwrap(ended.stderr)]).toEqual([
+    'snapshot-invalid',
+    expect.stringContaining('without its manifest'),
+  ]);
+});
+
 it('keeps the newest snapshots, and deletes no file that it did not save', async () => {
   await mkdir(backups);
   const strangers = ['prod-20200101T000000Z.snap', 'notes.txt', '.quorate-0123456789ab.partial'];
