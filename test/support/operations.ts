@@ -1,4 +1,5 @@
 import { once } from 'node:events';
+import { existsSync } from 'node:fs';
 import { readFile, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import { join } from 'node:path';
@@ -120,6 +121,16 @@ export async function editConfigs(cluster: ThrowawayCluster, edit: (text: string
     const file = join(folder, PEER_FILES.config);
     await writeFile(file, edit(await readFile(file, 'utf8')));
   }
+}
+
+/** The findings of `ceremony verify` about the newest record's calls in the servers' audit logs that are failures. */
+export async function compareWithAuditLogs(desk: OperationsDesk, { cluster }: LiveCluster): Promise<readonly string[]> {
+  const logs = cluster.peers.flatMap(({ auditFile }) => (existsSync(auditFile) ? ['--audit', auditFile] : []));
+  const { folder } = await lastRecord(desk.folder);
+  const { stdout } = await desk.run('ceremony', 'verify', folder, ...logs, '--format', 'json');
+  const findings = at(JSON.parse(stdout), 'findings') as readonly { readonly outcome: string; readonly text: string }[];
+  if (!findings.some(({ text }) => text.includes('in the logs'))) throw new Error(`no call was compared: ${stdout}`);
+  return findings.flatMap(({ outcome, text }) => (outcome === 'fail' && /\blog|explains/.test(text) ? [text] : []));
 }
 
 export const unwrap = (text: string): string => text.replaceAll(/\s+/g, ' ');

@@ -9,6 +9,7 @@ import { initialisedCluster, type LiveCluster, startAll, unsealAll, waitForVoter
 import { faultsOf } from '../../support/completion.ts';
 import { formsOf, lastRecord } from '../../support/desk.ts';
 import {
+  compareWithAuditLogs,
   createOperationsDesk,
   type OperationsDesk,
   rotateShares,
@@ -63,7 +64,7 @@ describe('quorate restart, with unseal shares', () => {
     expect([writes.lost, await standings(live)]).toEqual([[], [OPEN, OPEN, OPEN]]);
     const { folder, lines, text } = await lastRecord(desk.folder);
     expect(checksOf(lines, 'restarted').map(({ facts }) => typeof facts?.['index'])).toEqual(Array(3).fill('number'));
-    expect(await faultsOf(folder)).toEqual([]);
+    expect([await faultsOf(folder), await compareWithAuditLogs(desk, live)]).toEqual([[], []]);
     expect(live.shares.flatMap(formsOf).filter((form) => (text + output).includes(form))).toEqual([]);
   });
 

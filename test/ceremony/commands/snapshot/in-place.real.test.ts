@@ -14,6 +14,7 @@ import { lastRecord, layDesk } from '../../../support/desk.ts';
 import { at } from '../../../support/http.ts';
 import {
   asRoot,
+  compareWithAuditLogs,
   createOperationsDesk,
   type OperationsDesk,
   readRoster,
@@ -65,7 +66,7 @@ describe('quorate snapshot restore --in-place, with one peer', () => {
     const ended = await desk.run('snapshot', 'restore', file, ...IN_PLACE);
     expect([ended.status, await valueOf(live)], ended.stderr).toEqual([0, 'in the snapshot']);
     const { folder, lines } = await lastRecord(desk.folder);
-    expect(await faultsOf(folder)).toEqual([]);
+    expect([await faultsOf(folder), await compareWithAuditLogs(desk, live)]).toEqual([[], []]);
     const undone = await desk.run('snapshot', 'restore', linesOf(lines, 'snapshot')[0]?.file ?? '', ...IN_PLACE);
     expect([undone.status, await valueOf(live), await lockHolder(live)], undone.stderr).toEqual([0, 'later', '']);
   });
