@@ -12,6 +12,14 @@ export function isRunning(pid: number): boolean {
   }
 }
 
+/**
+ * Waits until a process sleeps. A program can run before its parent returns from starting it: only once quorate sleeps
+ * again has it told its orphan guard the program's id.
+ */
+export async function waitUntilSleeping(pid: number): Promise<void> {
+  await waitUntil('the process sleeps', () => /^State:\s+S/m.test(readFileSync(`/proc/${pid}/status`, 'utf8')));
+}
+
 /** Ids of running processes one of whose arguments contains `text`: a folder's path, mostly. */
 export function processesNaming(text: string): readonly number[] {
   return readdirSync('/proc')

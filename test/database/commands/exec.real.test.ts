@@ -7,7 +7,7 @@ import type { Receipt } from '../../../src/database/receipt.ts';
 import { sharedBroker } from '../../support/broker.ts';
 import { callPeer } from '../../support/cluster.ts';
 import { startCuttingProxy } from '../../support/cutting-proxy.ts';
-import { isRunning } from '../../support/processes.ts';
+import { isRunning, waitUntilSleeping } from '../../support/processes.ts';
 import { errorCode, MAIN, quorate } from '../../support/quorate.ts';
 import { waitUntil } from '../../support/wait.ts';
 
@@ -146,6 +146,7 @@ describe('db exec', () => {
     await waitUntil('the program runs', () => out.split('\n').length === 3);
     const [file = '', program] = out.split('\n');
     expect([existsSync(file), await left()]).toEqual([true, 1]);
+    await waitUntilSleeping(running.pid);
     running.child.kill('SIGKILL');
     await waitUntil('the program is terminated', () => !isRunning(Number(program)));
     await waitUntil('its file is gone', () => !existsSync(file));

@@ -10,7 +10,7 @@ import { startCuttingProxy } from '../../support/cutting-proxy.ts';
 import { sharedHandMade } from '../../support/hand-made.ts';
 import { at } from '../../support/http.ts';
 import { makeIssuer } from '../../support/issuer.ts';
-import { isRunning } from '../../support/processes.ts';
+import { isRunning, waitUntilSleeping } from '../../support/processes.ts';
 import { errorCode, quorate, startQuorate } from '../../support/quorate.ts';
 import { SERVER } from '../../support/server.ts';
 import { waitUntil } from '../../support/wait.ts';
@@ -170,6 +170,7 @@ describe(`exec on ${SERVER}`, () => {
     const running = startQuorate(['exec', ...words, '--', 'sh', '-c', script], { cwd: shared().folder, env: root() });
     await waitUntil('the program runs', () => existsSync(join(shared().folder, 'started')));
     expect(existsSync(file('key').trim())).toBe(true);
+    await waitUntilSleeping(running.pid);
     running.child.kill('SIGKILL');
     await waitUntil('nothing is left', () => ![file('key'), file('socket')].some((path) => existsSync(path.trim())));
     await waitUntil('the program is terminated', () => !isRunning(Number(file('pid'))));

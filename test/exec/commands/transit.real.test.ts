@@ -9,7 +9,7 @@ import { unsealPeer } from '../../support/cluster.ts';
 import { startCuttingProxy } from '../../support/cutting-proxy.ts';
 import { startForwardProxy } from '../../support/forward-proxy.ts';
 import { at, type HttpReply } from '../../support/http.ts';
-import { isRunning } from '../../support/processes.ts';
+import { isRunning, waitUntilSleeping } from '../../support/processes.ts';
 import { errorCode, quorate, startQuorate } from '../../support/quorate.ts';
 import { waitUntil } from '../../support/wait.ts';
 
@@ -175,6 +175,7 @@ describe(`exec --transit on ${SERVER}`, () => {
     await waitUntil('the program runs', () => existsSync(join(folder, 'started')));
     const token = await file('lasting');
     expect(await isAlive(token)).toBe(true);
+    await waitUntilSleeping(running.pid);
     running.child.kill('SIGKILL');
     await waitUntil('the login has ended', async () => !(await isAlive(token)));
     await waitUntil('the program is terminated', () => !isRunning(Number(readFileSync(join(folder, 'pid'), 'utf8'))));
