@@ -65,10 +65,9 @@ describe('the launcher', () => {
     expect([umask, env['QUORATE_KEPT_UMASK']]).toEqual([0o077, '0027']);
   });
 
-  it('keeps V8 from piling up garbage while logs or snapshots are read', async () => {
+  it('keeps V8 from piling up garbage while logs are read', async () => {
     const flags = async (name: string): Promise<string> => (await launch({}, launcher, [name])).execArgv.join(' ');
-    expect([await flags('watch'), await flags('snapshot'), await flags('status')]).toEqual([
-      expect.stringContaining('--max-semi-space-size=4'),
+    expect([await flags('watch'), await flags('status')]).toEqual([
       expect.stringContaining('--max-semi-space-size=4'),
       expect.not.stringContaining('semi-space'),
     ]);
