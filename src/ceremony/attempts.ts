@@ -2,9 +2,9 @@ import { type Dirent, existsSync } from 'node:fs';
 import { readdir, rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { isQuorateError } from '../core/errors.ts';
-import { isRestored, SENDING } from './kinds/restore/plan.ts';
+import { isInFlight, isRestored } from './kinds/restore/plan.ts';
 import { type LockClaim, tookLock } from './lock.ts';
-import { checksOf, type LineOf, type RecordLine } from './record/events.ts';
+import type { LineOf, RecordLine } from './record/events.ts';
 import { RECORD_FILE, SCRIPT_FILE } from './record/folder.ts';
 import { readRecord } from './record/read.ts';
 import { typed } from './record/released-notes.ts';
@@ -70,7 +70,7 @@ export async function undecided(
 /** A restore that has not come so far has changed no shares, and nobody should be urged to finish it. */
 async function hasSentSnapshot({ folder }: Attempt): Promise<boolean> {
   const { lines } = await readRecord(join(folder, RECORD_FILE));
-  return isRestored({ events: lines }) || checksOf(lines, SENDING).at(-1)?.ok === true;
+  return isRestored({ events: lines }) || isInFlight({ events: lines });
 }
 
 async function readAttempt(folder: string): Promise<Attempt> {

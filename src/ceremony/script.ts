@@ -126,6 +126,14 @@ export function participantFaults(script: CommonScript, custodians: readonly Cus
   return faults;
 }
 
+/** The faults of a script that verifies or restores a snapshot. */
+export function snapshotScriptFaults(script: CommonScript): string[] {
+  return [
+    ...participantFaults(script),
+    ...(script.namespace === undefined ? [] : ['namespace: a snapshot is of the cluster with all of its namespaces']),
+  ];
+}
+
 /** Faults in how many shares are issued, to whom, and how many of them will be needed. */
 export function sizeFaults(script: {
   readonly shares: number;

@@ -59,8 +59,8 @@ export async function waitForReplication(
       return own === undefined || (index !== undefined && (own.appliedIndex ?? 0) < index);
     });
   };
-  const patience = { within: timeoutMs, every: POLL_INTERVAL_MS, signal: run.signal };
-  return { index, behind: await lookUntil(findBehind, ({ length }) => length <= tolerated, patience) };
+  const polling = { within: timeoutMs, every: POLL_INTERVAL_MS, signal: run.signal };
+  return { index, behind: await lookUntil(findBehind, ({ length }) => length <= tolerated, polling) };
 }
 
 async function findActive(run: Pick<Run, 'cluster' | 'signal'>): Promise<Peer> {

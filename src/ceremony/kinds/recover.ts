@@ -1,5 +1,5 @@
 import type { Kind, Step } from '../kind.ts';
-import { participantFaults } from '../script.ts';
+import { snapshotScriptFaults } from '../script.ts';
 import { describeState, isOpen, surveyPeers } from '../survey.ts';
 import { named } from '../unseal/target.ts';
 import { rotationRemainsStep } from './recover/remains.ts';
@@ -16,10 +16,7 @@ export const recover: Kind<RecoverScript> = {
   name: 'recover',
   schema: recoverScript,
 
-  faults: (script) => [
-    ...participantFaults(script),
-    ...(script.namespace === undefined ? [] : ['namespace: a snapshot is of the cluster with all of its namespaces']),
-  ],
+  faults: snapshotScriptFaults,
 
   async preflight(script, run) {
     const { cluster, signal } = run;

@@ -6,7 +6,7 @@ import type { Kind, Run, Step } from '../kind.ts';
 import { readLock, releaseLock } from '../lock.ts';
 import { HeldShares } from '../quorum/held-shares.ts';
 import { linesOf, openingOf } from '../record/events.ts';
-import { participantFaults } from '../script.ts';
+import { snapshotScriptFaults } from '../script.ts';
 import { chooseSnapshot, type ChosenSnapshot, recordChoice, recordedChoice, resumeChoice } from '../snapshot/choice.ts';
 import { haveCommonShare } from '../snapshot/generation.ts';
 import { checkOldCluster } from '../snapshot/old-cluster.ts';
@@ -29,8 +29,7 @@ export const restoreSnapshot: Kind<RestoreSnapshotScript> = {
   name: 'restore-snapshot',
   schema: restoreSnapshotScript,
   faults: (script) => [
-    ...participantFaults(script),
-    ...(script.namespace === undefined ? [] : ['namespace: a snapshot is of the cluster with all of its namespaces']),
+    ...snapshotScriptFaults(script),
     ...(script['in-place'] && !script.join ? ['join: a restore in place concerns all peers'] : []),
     ...(script['in-place'] && script.peer !== undefined ? ['peer: a restore in place goes to the active node'] : []),
   ],

@@ -8,7 +8,7 @@ import { failed, type Finding, isAccepted, passed } from '../findings.ts';
 import type { Kind, PreflightRun, Run } from '../kind.ts';
 import { HeldShares } from '../quorum/held-shares.ts';
 import { checksOf } from '../record/events.ts';
-import { COMMON, filePath, participantFaults } from '../script.ts';
+import { COMMON, filePath, snapshotScriptFaults } from '../script.ts';
 import { chooseSnapshot, describeChoice, recordChoice, resumeChoice, SNAPSHOT_ENTRIES } from '../snapshot/choice.ts';
 import type { SnapshotFile } from '../snapshot/load.ts';
 import { type ReadBack, readEveryEntry } from '../snapshot/read-back.ts';
@@ -39,10 +39,7 @@ const SEAL_SETTINGS = /^(?:seal|plugin|plugin_\w+)$/;
 export const verifySnapshot: Kind<VerifySnapshotScript> = {
   name: 'verify-snapshot',
   schema: verifySnapshotScript,
-  faults: (script) => [
-    ...participantFaults(script),
-    ...(script.namespace === undefined ? [] : ['namespace: a snapshot is of the cluster with all of its namespaces']),
-  ],
+  faults: snapshotScriptFaults,
 
   async preflight(script, run) {
     const choice = await chooseSnapshot(run, script);

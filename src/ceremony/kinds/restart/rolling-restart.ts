@@ -86,8 +86,8 @@ export class RollingRestart {
       return (await Promise.all(others.map((one) => readLeader(run, one)))).some((one) => one?.isSelf === true);
     };
     await stepDown(run, hasSuccessor, peer);
-    const patience = { within: STEP_DOWN_TIMEOUT_MS, every: POLL_INTERVAL_MS, signal: run.signal };
-    await run.people.progress(`${peer.name} steps down`, () => lookUntil(hasSuccessor, Boolean, patience));
+    const polling = { within: STEP_DOWN_TIMEOUT_MS, every: POLL_INTERVAL_MS, signal: run.signal };
+    await run.people.progress(`${peer.name} steps down`, () => lookUntil(hasSuccessor, Boolean, polling));
   }
 
   async #prepareStop(run: Run, peer: Peer): Promise<void> {

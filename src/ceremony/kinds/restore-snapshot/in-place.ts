@@ -21,7 +21,7 @@ import { FORCE_RESTORE_PATH, uploadSnapshot, wasCutOff } from '../../snapshot/up
 import { isOpen, surveyCluster } from '../../survey.ts';
 import { proveShares } from '../restart/prove-shares.ts';
 import { readLockTime } from '../restore/lock-time.ts';
-import { isRestored, recordRestored, type RestorePlan, SENDING } from '../restore/plan.ts';
+import { isInFlight, isRestored, recordRestored, type RestorePlan, SENDING } from '../restore/plan.ts';
 import { restartOutdated, unsealRestored } from './peers.ts';
 import { needsForce } from './preflight.ts';
 import type { RestoreSnapshotScript } from './script.ts';
@@ -41,9 +41,6 @@ const SILENCE_MS = 60_000;
 const APPLY_TIMEOUT_MS = 30 * 60_000;
 const REQUEST_TIMEOUT_MS = 5000;
 const POLL_INTERVAL_MS = 500;
-
-/** Whether a snapshot has left that the cluster may still apply. */
-const isInFlight = (run: Pick<Run, 'events'>): boolean => checksOf(run.events, SENDING).at(-1)?.ok === true;
 
 export function inPlaceSteps(script: RestoreSnapshotScript, plan: RestorePlan, held: HeldShares): readonly Step[] {
   const steps: readonly Step[] = [

@@ -27,11 +27,11 @@ function waitForAll(
   peers: readonly Peer[],
   isReady: (one: PeerSurvey) => boolean,
 ): Promise<readonly PeerSurvey[]> {
-  const patience = { within: START_TIMEOUT_MS, every: POLL_INTERVAL_MS, signal: run.signal };
+  const polling = { within: START_TIMEOUT_MS, every: POLL_INTERVAL_MS, signal: run.signal };
   return lookUntil(
     () => survey(run, peers),
     (surveys) => surveys.every(isReady),
-    patience,
+    polling,
   );
 }
 

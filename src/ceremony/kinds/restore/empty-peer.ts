@@ -118,8 +118,8 @@ async function assertAlone(run: Run, peer: Peer): Promise<void> {
     return surveys.filter(({ state }) => state !== 'unreachable');
   };
   const isSettled = (surveys: readonly PeerSurvey[]): boolean => surveys.length === 0 || surveys.some(hasData);
-  const patience = { within: SELF_JOIN_MS, every: POLL_INTERVAL_MS, signal: run.signal };
-  const joined = (await lookUntil(listAnswering, isSettled, patience)).find(hasData);
+  const polling = { within: SELF_JOIN_MS, every: POLL_INTERVAL_MS, signal: run.signal };
+  const joined = (await lookUntil(listAnswering, isSettled, polling)).find(hasData);
   if (joined === undefined) return;
   throw new QuorateError('not-ready', `${joined.peer.name} has joined ${peer.name} by itself, before the restore`, {
     hint: `Nothing is lost. With auto-unseal and retry_join, only ${peer.name} may run at first. Stop all servers, empty their data folders, start ${peer.name}, and resume the ceremony.`,

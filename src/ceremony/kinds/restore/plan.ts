@@ -55,6 +55,9 @@ export function chosenPeer(run: Pick<Run, 'cluster'>, plan: Pick<RestorePlan, 'p
 /** Whether the record says that the snapshot was applied. */
 export const isRestored = (run: Pick<Run, 'events'>): boolean => checksOf(run.events, RESTORED).at(-1)?.ok === true;
 
+/** Whether a snapshot has left that the cluster may still apply. */
+export const isInFlight = (run: Pick<Run, 'events'>): boolean => checksOf(run.events, SENDING).at(-1)?.ok === true;
+
 /** @param ok false where the peer turned out to have been restarted too early, so that the restore begins again. */
 export const recordRestored = (run: Run, ok: boolean, finding: string): Promise<void> =>
   run.record({ event: 'check', code: RESTORED, ok, finding });
