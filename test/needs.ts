@@ -57,6 +57,7 @@ const BY_PATH: readonly (readonly [RegExp, ...Need[]])[] = [
   [/^test\/(?:hsm|released)\/|^test\/rehearsal\/(?:seal|commands\/rehearse)\./, 'softhsm', 'addon'],
   [/^test\/(?:database|action|exec\/commands|credentials\/(?:lifecycle|agent|providers))[/.]/, 'postgresql'],
   [/^test\/(?:canary-wallet|wallet\/commands\/shares\/(?:put|backup|restore|replace-key))\./, 'gnupg', 'ssh'],
+  [/^test\/watch\/commands\/(?:ordinary|setups)\./, 'postgresql'],
   [/^test\/vault\/kubernetes\//, 'kubectl'],
   [/^test\/ceremony\/commands\/upgrade\./, 'previous-releases'],
   [/^test\/ceremony\/commands\/snapshot\/verify\./, 'postgresql', 'softhsm', 'addon'],

@@ -1,4 +1,6 @@
-import { isLogin, isRefused, parseEntry } from '../vault/audit-entry.ts';
+import { isLogin, isRefused } from '../vault/audit/entry.ts';
+import { describeGaps, type LogInput, type LogSummary, readLogs } from '../vault/audit/read.ts';
+import type { AccessKey } from './keys.ts';
 
 export interface Use {
   /** Milliseconds since 1970. */
@@ -7,21 +9,37 @@ export interface Use {
   readonly from: string | undefined;
 }
 
-/** The last login with each key, by the id in its metadata, which audit logs have in clear. */
-export async function lastUses(logs: Iterable<AsyncIterable<string>>): Promise<ReadonlyMap<string, Use>> {
-  const uses = new Map<string, Use>();
-  for (const lines of logs) {
-    for await (const line of lines) {
-      // Most lines are something else, and parsing is what takes the time.
-      if (!line.includes('/login"') || !/"key":|"serial_number":/.test(line)) continue;
-      const entry = parseEntry(Buffer.from(line));
-      if (entry?.type !== 'response' || !isLogin(entry) || isRefused(entry)) continue;
-      // That of a client certificate is its serial number.
-      const id = entry.auth?.metadata?.['key'] ?? entry.auth?.metadata?.['serial_number'];
-      const at = Date.parse(entry.time);
-      if (typeof id !== 'string' || !(at > (uses.get(id)?.at ?? 0))) continue;
-      uses.set(id, { at, from: entry.request.remote_address });
-    }
-  }
-  return uses;
+/** The logins with API keys in a set of audit logs. */
+export interface KeyLogins {
+  /** The last login by each key's id, which audit logs have in plaintext. */
+  readonly lastUses: ReadonlyMap<string, Use>;
+  readonly logs: readonly LogSummary[];
+  /** The reasons why a login may have been missed. */
+  readonly gaps: readonly string[];
 }
+
+/** @throws QuorateError as `readLogs`. */
+export async function readKeyLogins(inputs: readonly LogInput[], signal?: AbortSignal): Promise<KeyLogins> {
+  const lastUses = new Map<string, Use>();
+  const logs = await readLogs(
+    inputs,
+    ({ entry, at }) => {
+      if (entry.type !== 'response' || !isLogin(entry) || isRefused(entry)) return;
+      // A client certificate's id is its serial number.
+      const id = entry.auth?.metadata?.['key'] ?? entry.auth?.metadata?.['serial_number'];
+      if (typeof id !== 'string' || at <= (lastUses.get(id)?.at ?? 0)) return;
+      lastUses.set(id, { at, from: entry.request.remote_address });
+    },
+    signal,
+  );
+  const isEmpty = logs.length > 0 && logs.every(({ from, isOfServer }) => from === undefined || isOfServer);
+  return {
+    lastUses,
+    logs,
+    gaps: [...logs.flatMap(describeGaps), ...(isEmpty ? ['the logs have no audit entry'] : [])],
+  };
+}
+
+/** Whether the logs show that a key was not used in their time. A key that another tool issued has no id to search for. */
+export const isAbsentFromLogs = ({ id }: AccessKey, { lastUses, logs, gaps }: KeyLogins): boolean =>
+  id !== undefined && logs.length > 0 && gaps.length === 0 && !lastUses.has(id);

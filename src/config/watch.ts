@@ -19,11 +19,26 @@ const time = v.pipe(
 /** As in a policy: `+` is one part of a path, and `*` anything. */
 const apiPath = v.pipe(v.string(), v.regex(/^[^\s*]+(?:\*[^\s*]*){0,3}$/, 'a path such as kv/data/payroll/*'));
 
+/** As audit logs name them. */
+const operation = v.picklist(['read', 'list', 'create', 'update', 'patch', 'delete']);
+
+const oneOrMore = <T extends string>(item: v.GenericSchema<string, T>) =>
+  v.pipe(
+    v.unknown(),
+    v.transform((value) => (Array.isArray(value) ? (value as unknown[]) : [value])),
+    v.array(item),
+    v.minLength(1),
+  );
+
 const exception = v.strictObject({
   /** The rules that are silent. */
   rules: v.pipe(v.array(name), v.minLength(1)),
   /** Words of the alert, such as a path in it. */
   about: v.optional(text),
+  path: v.optional(oneOrMore(apiPath)),
+  operation: v.optional(oneOrMore(operation)),
+  /** True for refused requests only, false for successful ones only. */
+  refused: v.optional(v.boolean()),
   who: v.optional(text),
   from: v.optional(cidr),
   reason: text,
@@ -35,10 +50,8 @@ const rule = v.strictObject({
   name,
   severity: v.optional(v.picklist(['critical', 'warning', 'info']), 'warning'),
   paths: v.pipe(v.array(apiPath), v.minLength(1)),
-  /** As the log calls them: `read`, `list`, `create`, `update`, `patch`, `delete`. Default: all. */
-  operations: v.optional(
-    v.pipe(v.array(v.picklist(['read', 'list', 'create', 'update', 'patch', 'delete'])), v.minLength(1)),
-  ),
+  /** Default: all. */
+  operations: v.optional(v.pipe(v.array(operation), v.minLength(1))),
   why: text,
   next: text,
 });

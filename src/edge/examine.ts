@@ -5,7 +5,7 @@ import { isQuorateError, QuorateError } from '../core/errors.ts';
 import { fault, type Finding, ok, warning } from '../core/finding.ts';
 import { Secret } from '../core/secret.ts';
 import { parseAddress } from '../vault/address.ts';
-import { parseEntry } from '../vault/audit-entry.ts';
+import { AuditLogParser } from '../vault/audit/parser.ts';
 import type { Method, Peer, Reply, Session } from '../vault/peer.ts';
 import { payloadOf, readAuth } from '../vault/responses.ts';
 import { serverCli } from '../vault/server-cli.ts';
@@ -258,7 +258,7 @@ async function addressInLog(logs: Examination['auditLogs'], path: string, ownAdd
   for (const lines of logs) {
     for await (const line of lines()) {
       if (!line.includes(path)) continue;
-      const request = parseEntry(Buffer.from(line))?.request;
+      const request = new AuditLogParser().push(Buffer.from(`${line}\n`))[0]?.entry.request;
       if (request?.path === path) seen.add(request.remote_address ?? 'none');
     }
   }

@@ -8,7 +8,7 @@ const MANUAL = 'docs/watch.md';
 
 /** An alert as programs get it. */
 export function alertJson({ state, finding, first, last, count }: Alert, manual = MANUAL): Record<string, unknown> {
-  const { rule, severity, who, from, what, why, next, labels } = finding;
+  const { rule, severity, who, from, what, why, next, labels, request } = finding;
   return {
     id: idOf(finding, first),
     state,
@@ -16,6 +16,7 @@ export function alertJson({ state, finding, first, last, count }: Alert, manual 
     severity,
     what,
     ...defined({ who, from }),
+    ...request,
     first: new Date(first).toISOString(),
     last: new Date(last).toISOString(),
     count,

@@ -69,7 +69,8 @@ export class Alerts {
 
   #bounded(finding: Finding): Finding {
     const isFull = (this.#counts.get(finding.rule) ?? 0) >= MOST_OPEN && !this.#open.has(keyOf(finding));
-    return isFull ? { ...finding, subject: OTHERS } : finding;
+    // A flood of warnings must not hide a critical finding.
+    return isFull ? { ...finding, subject: `${OTHERS} ${finding.severity}` } : finding;
   }
 }
 
@@ -80,12 +81,13 @@ const isOver = ({ finding, last }: Alert, now: number): boolean =>
 
 /** The subject stays as it is: it is compared, and shown to nobody. */
 function safe(finding: Finding): Finding {
-  const { who, from, what, labels } = finding;
+  const { who, from, what, labels, request } = finding;
   return {
     ...finding,
     what: printable(what),
     ...(who === undefined ? {} : { who: printable(who) }),
     ...(from === undefined ? {} : { from: printable(from) }),
+    ...(request === undefined ? {} : { request: { ...request, path: printable(request.path) } }),
     ...(labels === undefined
       ? {}
       : { labels: Object.fromEntries(Object.entries(labels).map(([name, value]) => [name, printable(value)])) }),

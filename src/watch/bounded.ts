@@ -29,6 +29,15 @@ export class Bounded<T> {
     return value;
   }
 
+  /** Returns a value without counting that as a use. */
+  peek(key: string): T | undefined {
+    return this.#values.get(key);
+  }
+
+  delete(key: string): void {
+    this.#values.delete(key);
+  }
+
   set(key: string, value: T): void {
     this.#values.delete(key);
     this.#values.set(key, value);

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import * as v from 'valibot';
 import { isQuorateError } from '../core/errors.ts';
-import type { AuditEntry } from '../vault/audit-entry.ts';
+import type { AuditEntry } from '../vault/audit/entry.ts';
 import type { Peer } from '../vault/peer.ts';
 import { CANARY } from './watcher.ts';
 import type { Beside } from './follow/follow.ts';

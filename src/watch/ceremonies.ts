@@ -1,12 +1,12 @@
 import { RecordedCeremonies } from '../ceremony/record/audit/ceremonies.ts';
 import { RecordedSetups } from '../ceremony/record/audit/setups.ts';
-import { type AuditEntry, parseEntry } from '../vault/audit-entry.ts';
+import { type AuditEntry, isEntry, redactEntry } from '../vault/audit/entry.ts';
 import type { Finding } from './finding.ts';
 import type { Beside } from './follow/follow.ts';
 import type { Rule } from './rule.ts';
 
 /** What ceremonies do too. */
-const RULES = new Set(['root-token', 'quorum-operation', 'configuration', 'privileged-path']);
+const RULES = new Set(['root-token', 'quorum-operation', 'configuration', 'privileged-path', 'key-material']);
 /** A call is in the log before it is in the record: for so long, in milliseconds, nobody is told of it. */
 const PATIENCE = 3000;
 /** More than this no ceremony does at once. */
@@ -93,12 +93,12 @@ export class CeremoniesUnderWay implements Rule {
   }
 
   save(): unknown {
-    return this.#held;
+    return this.#held.map((held) => ({ ...held, entry: redactEntry(held.entry) }));
   }
 
   restore(saved: unknown): void {
     const read = Array.isArray(saved) ? (saved as readonly Held[]) : [];
-    this.#held = read.filter(({ entry }) => parseEntry(Buffer.from(JSON.stringify(entry))) !== undefined);
+    this.#held = read.filter(({ entry }) => isEntry(entry));
   }
 
   readonly beside: Beside = async (watcher, now) => {

@@ -1,18 +1,23 @@
 import { BlockList, isIPv6 } from 'node:net';
 import type { WatchException } from '../config/watch.ts';
 import type { Finding } from './finding.ts';
+import { compilePaths } from './path-pattern.ts';
 
-/** Whether a finding is one that people expect, by `exceptions` in `quorate.yaml`. */
+/** Returns a test for findings that an exception in `quorate.yaml` covers. */
 export function expectedBy(exceptions: readonly WatchException[]): (finding: Finding) => boolean {
-  const known = exceptions.map(({ rules, about, who, from, since, until }) => {
+  const known = exceptions.map(({ rules, about, path, operation, refused, who, from, since, until }) => {
     const network = from === undefined ? undefined : blockOf(from);
+    const paths = path === undefined ? undefined : compilePaths(path);
     const start = since === undefined ? -Infinity : Date.parse(since);
     const end = Date.parse(until);
-    return (finding: Finding): boolean =>
+    return ({ request, ...finding }: Finding): boolean =>
       rules.includes(finding.rule) &&
       finding.at >= start &&
       finding.at < end &&
       (about === undefined || finding.what.includes(about)) &&
+      (paths === undefined || (request !== undefined && paths.test(request.path))) &&
+      (operation === undefined || operation.some((one) => one === request?.operation)) &&
+      (refused === undefined || refused === request?.refused) &&
       (who === undefined || finding.who === who) &&
       (network === undefined || network(finding.from ?? ''));
   });

@@ -1,7 +1,7 @@
 import * as v from 'valibot';
 import { defined } from '../core/defined.ts';
 import { type QuorateError, rethrowBug } from '../core/errors.ts';
-import type { AuditEntry } from '../vault/audit-entry.ts';
+import type { AuditEntry } from '../vault/audit/entry.ts';
 import type { Finding } from './finding.ts';
 import type { Beside } from './follow/follow.ts';
 import { type Advice, isWrite, type Rule } from './rule.ts';

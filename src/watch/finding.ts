@@ -17,6 +17,8 @@ const findingSchema = v.object({
   who: v.exactOptional(text),
   /** The address that a call came from. */
   from: v.exactOptional(text),
+  /** The request that it is about, if it is about one. The path includes the namespace. */
+  request: v.exactOptional(v.object({ operation: text, path: text, refused: v.boolean() })),
   /** What happened, in a sentence without its full stop. */
   what: text,
   /** When, by the clock of the server: milliseconds since 1970. */

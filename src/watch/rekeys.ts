@@ -1,7 +1,7 @@
 import { rethrowBug } from '../core/errors.ts';
 import type { PeerSurvey } from '../ceremony/survey.ts';
 import type { Beside } from './follow/follow.ts';
-import { rekeyEntry } from './server-log.ts';
+import { rekeyEntry } from '../vault/audit/server-log.ts';
 import { isOlderThan } from '../vault/flavour.ts';
 
 const TIMEOUT = 5000;

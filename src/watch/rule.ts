@@ -1,5 +1,5 @@
 import { defined } from '../core/defined.ts';
-import { type AuditEntry, identityOf, isRefused, whoIs } from '../vault/audit-entry.ts';
+import { type AuditEntry, identityOf, isLogin, isRefused, whoIs } from '../vault/audit/entry.ts';
 import type { Finding } from './finding.ts';
 
 export type Report = (finding: Finding) => void;
@@ -11,7 +11,7 @@ export interface Source {
 }
 
 /**
- * Finds something in the logs of all peers. It gets every `response`, and those requests that have none (see `AuditEntry`),
+ * Finds something in the logs of all peers. It gets every `response`, and each request that got none (`UnansweredRequests`),
  * without what a standby handed on; each log in its order, the logs mixed. Its memory does not grow with the logs.
  */
 export interface Rule {
@@ -41,6 +41,11 @@ export function findingOf(
     ...advice,
     ...seen,
     at,
+    request: {
+      operation: entry.request.operation,
+      path: isLogin(entry) ? loginPath(fullPath(entry)) : fullPath(entry),
+      refused: isRefused(entry),
+    },
     ...defined({ who, from }),
   };
 }
@@ -54,6 +59,13 @@ export const alike = (entry: AuditEntry, about: string): string =>
 
 /** A path as people know it, from the root namespace on. */
 export const fullPath = ({ request }: AuditEntry): string => `${request.namespace?.path ?? ''}${request.path}`;
+
+/** Removes the name from the path of a login: it may be a password that was typed into the wrong field. */
+export const loginPath = (path: string): string => path.replace(/\/login(?:\/.*)?$/s, '/login');
+
+/** Describes a request for an alert. Exceptions in users' files match this text by `about`. */
+export const describeRequest = (entry: AuditEntry, detail = ''): string =>
+  `${entry.request.operation} ${fullPath(entry)}${detail}${isRefused(entry) ? ', which was refused' : ''}`;
 
 /** Whether a call could change something. */
 export const isWrite = ({ request }: AuditEntry): boolean =>

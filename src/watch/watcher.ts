@@ -1,10 +1,11 @@
 import { loggedCall } from '../ceremony/record/audit/logged.ts';
 import { OperationTracker } from '../ceremony/record/audit/operation-tracker.ts';
-import { type AuditEntry, isHandedOn } from '../vault/audit-entry.ts';
+import { type AuditEntry, isHandedOn } from '../vault/audit/entry.ts';
+import type { TimedEntry } from '../vault/audit/parser.ts';
 import { Alerts } from './alerts.ts';
 import type { Alert, Finding } from './finding.ts';
-import type { Timed } from './lines.ts';
 import type { Rule, Source } from './rule.ts';
+import { UnansweredRequests } from './unanswered.ts';
 
 /**
  * Where `quorate watch` sends requests that have to appear in the logs: needs no login, tells nothing without one, and is
@@ -15,8 +16,9 @@ export const CANARY = 'sys/internal/ui/mounts/quorate-watch-';
 export const isCanary = ({ request }: AuditEntry): boolean => request.path.startsWith(CANARY);
 
 const VAULT_OPERATION = /^sys\/(?:rekey|rekey-recovery-key|generate-root)\//;
-/** The key of the tracker's state among those of the rules; no rule's name has a space. */
+/** Keys of further state among those of the rules; no rule's name has a space. */
 const OPERATIONS = 'operation starts';
+const UNANSWERED = 'unanswered requests';
 
 /** What a watcher knows, as JSON. */
 export interface Memory {
@@ -41,6 +43,9 @@ export class Watcher {
   readonly #ofCanaries: readonly Rule[];
   readonly #alerts: Alerts;
   readonly #operations = new OperationTracker();
+  readonly #unanswered = new UnansweredRequests((timed, source) => {
+    this.#evaluate(timed, source);
+  });
   readonly #isExpected: (finding: Finding) => boolean;
   readonly #isRecorded: (finding: Finding, entry: AuditEntry) => boolean;
   readonly #tell: (alert: Alert) => void;
@@ -57,9 +62,21 @@ export class Watcher {
     for (const [name, rule] of Object.entries(rules)) {
       if (memory?.rules[name] !== undefined) rule.restore?.(memory.rules[name]);
     }
+    this.#unanswered.restore(memory?.rules[UNANSWERED], Date.now());
   }
 
-  see({ entry: logged, at }: Timed, source: Source): void {
+  /** @param now the clock by which responses become overdue: that of `pass` while logs are followed. */
+  see(timed: TimedEntry, source: Source, now = timed.at): void {
+    this.#unanswered.expire(now);
+    this.#unanswered.add(timed, source, now);
+  }
+
+  /** Evaluates the requests that still wait for a response, at the end of the input. */
+  finish(): void {
+    this.#unanswered.expire(Infinity);
+  }
+
+  #evaluate({ entry: logged, at }: TimedEntry, source: Source): void {
     if (isHandedOn(logged)) return;
     const entry = this.#withOperationStart(logged, source);
     // Quorate's own requests are nobody's refused calls.
@@ -87,8 +104,9 @@ export class Watcher {
     if (alert !== undefined) this.#tell(alert);
   }
 
-  /** Ends alerts that nothing was heard of for long enough. @param now in milliseconds since 1970. */
+  /** Evaluates overdue requests, and resolves alerts that have been quiet. @param now in milliseconds since 1970. */
   pass(now: number): void {
+    this.#unanswered.expire(now);
     for (const alert of this.#alerts.pass(now)) this.#tell(alert);
   }
 
@@ -97,7 +115,11 @@ export class Watcher {
   }
 
   save(): Memory {
-    const remembering: Record<string, Pick<Rule, 'save'>> = { ...this.#rules, [OPERATIONS]: this.#operations };
+    const remembering: Record<string, Pick<Rule, 'save'>> = {
+      ...this.#rules,
+      [OPERATIONS]: this.#operations,
+      [UNANSWERED]: this.#unanswered,
+    };
     const rules = Object.entries(remembering).map(([name, rule]) => [name, rule.save?.()] as const);
     return { alerts: this.#alerts.open, rules: Object.fromEntries(rules.filter(([, saved]) => saved !== undefined)) };
   }

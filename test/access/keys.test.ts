@@ -1,6 +1,7 @@
+import { Readable } from 'node:stream';
 import { describe, expect, it } from 'vitest';
 import { type AccessKey, expiringKeys, replacedKeys } from '../../src/access/keys.ts';
-import { lastUses } from '../../src/access/last-use.ts';
+import { isAbsentFromLogs, type KeyLogins, readKeyLogins } from '../../src/access/last-use.ts';
 
 const DAY = 86_400_000;
 const key = (accessor: string, more: Partial<AccessKey> = {}): AccessKey => ({
@@ -20,24 +21,32 @@ describe('keys', () => {
     expect(replacedKeys(keys, DAY - 1)).toEqual([]);
     expect(replacedKeys(keys, DAY).map(({ accessor }) => accessor)).toEqual(['old']);
   });
+});
 
-  it('were last used when a login by them succeeded last, in whichever log', async () => {
-    const login = (time: string, from: string, more: object = {}): string =>
-      JSON.stringify({
-        ...{ time, type: 'response', auth: { metadata: { key: 'a1' } } },
-        ...{ request: { operation: 'update', path: 'auth/approle/login', remote_address: from }, ...more },
-      });
-    const logs = [
-      [login('2026-12-02T00:00:00Z', '10.0.0.2'), 'no entry "key": /login"'],
-      [
-        login('2026-12-01T00:00:00Z', '10.0.0.1'),
-        login('2026-12-03T00:00:00Z', '10.0.0.3', { error: 'permission denied' }),
-      ],
-    ].map(async function* (lines) {
-      yield* await Promise.resolve(lines);
+describe('the last use of a key', () => {
+  const login = (time: string, from: string, more: object = {}): string =>
+    JSON.stringify({
+      time,
+      type: 'response',
+      auth: { metadata: { key: 'a1' } },
+      request: { operation: 'update', path: 'auth/approle/login', remote_address: from },
+      ...more,
     });
-    expect(await lastUses(logs)).toEqual(
-      new Map([['a1', { at: Date.parse('2026-12-02T00:00:00Z'), from: '10.0.0.2' }]]),
-    );
+  const read = (...logs: readonly (readonly string[])[]): Promise<KeyLogins> =>
+    readKeyLogins(logs.map((lines) => ({ name: 'log', stream: Readable.from([Buffer.from(lines.join('\n'))]) })));
+  const first = login('2026-12-01T00:00:00Z', '10.0.0.1');
+
+  it('is its latest successful login in any log', async () => {
+    const refused = login('2026-12-03T00:00:00Z', '10.0.0.3', { error: 'permission denied' });
+    const { lastUses } = await read([login('2026-12-02T00:00:00Z', '10.0.0.2')], [first, refused]);
+    expect(lastUses).toEqual(new Map([['a1', { at: Date.parse('2026-12-02T00:00:00Z'), from: '10.0.0.2' }]]));
+  });
+
+  it('is known to be absent only if the logs were understood and would show the key', async () => {
+    expect(isAbsentFromLogs(key('b2'), await read([first]))).toBe(true);
+    expect(isAbsentFromLogs(key('b2', { id: undefined }), await read([first]))).toBe(false);
+    for (const logs of [[], [[]], [[first, first.slice(0, 90)]], [[first], ['garbage']]]) {
+      expect(isAbsentFromLogs(key('b2'), await read(...logs))).toBe(false);
+    }
   });
 });

@@ -19,8 +19,8 @@ interface QuorateOptions {
   readonly cwd: string;
   /** All variables but PATH, HOME and the mark of the run. */
   readonly env?: Readonly<Record<string, string>>;
-  /** Standard input, which ends after it; with `undefined` it is empty. */
-  readonly input?: string | Uint8Array;
+  /** Standard input, which ends after it; with `undefined` it is empty, and with `null` it stays open. */
+  readonly input?: string | Uint8Array | null;
   /** How many pipes are open from descriptor 3 on; see `Running.give`. */
   readonly pipes?: number;
   /** Runs the bundle by its launcher. */
@@ -68,7 +68,7 @@ export function startQuorate(args: readonly string[], options: QuorateOptions): 
     });
   });
   child.stdin.on('error', () => undefined);
-  child.stdin.end(options.input ?? '');
+  if (options.input !== null) child.stdin.end(options.input ?? '');
   return {
     pid: child.pid ?? 0,
     ended,

@@ -1,6 +1,6 @@
 import { readFile, stat } from 'node:fs/promises';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { parseEntry } from '../../src/vault/audit-entry.ts';
+import { AuditLogParser } from '../../src/vault/audit/parser.ts';
 import type { Session } from '../../src/vault/peer.ts';
 import { keysIn, payloadOf } from '../../src/vault/responses.ts';
 import { kindOf } from '../../src/watch/baseline/spikes.ts';
@@ -90,9 +90,9 @@ describe(`lists on ${SERVER}`, () => {
       const session = await limitedSession(1);
       const { size } = await stat(file);
       await session.list('secret/metadata/a/');
-      const lines = (await readFile(file)).subarray(size).toString().split('\n');
-      const responses = lines
-        .flatMap((line) => parseEntry(Buffer.from(line)) ?? [])
+      const responses = new AuditLogParser()
+        .push((await readFile(file)).subarray(size))
+        .map(({ entry }) => entry)
         .filter(({ type }) => type === 'response');
       expect(responses.map(kindOf)).toEqual([undefined, undefined, undefined, undefined]);
     });

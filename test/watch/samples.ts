@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { type AuditEntry, parseEntry } from '../../src/vault/audit-entry.ts';
+import { type AuditEntry, isEntry } from '../../src/vault/audit/entry.ts';
 
 /** Entries that OpenBao 2.7.2 wrote, with shortened HMACs; `what` says what was done, `peer` whose log has it. */
 const SAMPLES = readFileSync(join(import.meta.dirname, 'openbao-2.7.jsonl'), 'utf8')
@@ -11,7 +11,7 @@ const SAMPLES = readFileSync(join(import.meta.dirname, 'openbao-2.7.jsonl'), 'ut
 export function sampled(what: string): readonly AuditEntry[] {
   const found = SAMPLES.map((line) => JSON.parse(line) as { what: string; entry: unknown })
     .filter((sample) => sample.what.startsWith(what))
-    .map(({ entry }) => parseEntry(Buffer.from(JSON.stringify(entry))));
-  if (found.length === 0) throw new Error(`no sample of ${what}`);
-  return found.map((entry) => entry!);
+    .map(({ entry }) => entry);
+  if (found.length === 0 || !found.every(isEntry)) throw new Error(`no sample of ${what}`);
+  return found;
 }

@@ -77,6 +77,9 @@ export interface Found {
   readonly who?: string;
   readonly from?: string;
   readonly count: number;
+  readonly severity: string;
+  readonly path?: string;
+  readonly refused?: boolean;
   readonly labels?: Readonly<Record<string, string>>;
 }
 

@@ -57,7 +57,8 @@ export async function createOutput(settings: OutputSettings): Promise<Output> {
       if (format === 'table' && stdout.isTTY) stdout.write(render(format, value, table, toYaml));
       else stdout.write(format === 'yaml' ? `---\n${toYaml(value)}` : `${JSON.stringify(value)}\n`);
     },
-    progress: (title, work) => (spinning ? spin(stderr, title, work) : plainProgress(say, title, work)),
+    progress: (title, work, { terminalOnly = false } = {}) =>
+      spinning ? spin(stderr, title, work) : plainProgress(terminalOnly ? () => undefined : say, title, work),
   };
 }
 

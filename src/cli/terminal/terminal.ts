@@ -18,8 +18,15 @@ export interface Output {
   /** A line for people on stderr; nothing that a script needs. */
   readonly say: (line?: string) => void;
   readonly warn: (line: string) => void;
-  /** Shows that `work` goes on (spinner on a terminal, plain lines without); `update` changes the text. */
-  progress<T>(title: string, work: (update: (text: string) => void) => Promise<T>): Promise<T>;
+  /**
+   * Shows that `work` goes on (spinner on a terminal, plain lines without); `update` changes the text. `terminalOnly` is for
+   * commands that cron runs, which mails any output.
+   */
+  progress<T>(
+    title: string,
+    work: (update: (text: string) => void) => Promise<T>,
+    options?: { readonly terminalOnly?: boolean },
+  ): Promise<T>;
   readonly paint: Paint;
 }
 

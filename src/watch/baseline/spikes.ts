@@ -1,5 +1,5 @@
 import { defined } from '../../core/defined.ts';
-import { type AuditEntry, identityOf, isLogin, isRefused, whoIs } from '../../vault/audit-entry.ts';
+import { type AuditEntry, identityOf, isLogin, isRefused, whoIs } from '../../vault/audit/entry.ts';
 import type { Finding } from '../finding.ts';
 import type { Report, Rule } from '../rule.ts';
 import { Baseline } from './baseline.ts';

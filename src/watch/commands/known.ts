@@ -21,6 +21,7 @@ export function knownFrom(config: Config | undefined): Known {
     if (own.length === Object.keys(nodes).length) roles.set(wallet, own);
   }
   return {
+    wallets: Object.keys(config?.wallets ?? {}),
     nodeRoles: (wallet) => roles.get(wallet),
     writerOf: (path) => {
       if (written.has(path)) return 'quorate shares setup';

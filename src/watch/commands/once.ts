@@ -1,12 +1,20 @@
-import { resolve } from 'node:path';
 import type { Context } from '../../cli/context.ts';
 import { parseDuration } from '../../core/duration.ts';
 import { EXIT, type Exit, QuorateError } from '../../core/errors.ts';
 import { counted } from '../../core/layout.ts';
+import type { TimedEntry } from '../../vault/audit/parser.ts';
+import {
+  describeGaps,
+  type LogSummary,
+  openNamedLogs,
+  readLogs,
+  UNREADABLE_LOG_HINT,
+} from '../../vault/audit/read.ts';
 import { alertJson, alertLines } from '../alert-text.ts';
 import { openCeremonies } from '../ceremonies.ts';
+import { findDeletedLogs } from '../deleted-logs.ts';
 import type { Alert } from '../finding.ts';
-import { type Log, openLog, type Reading, readLogs } from '../reading.ts';
+import { missingLogFinding } from '../log-findings.ts';
 import { type Judges, Watcher } from '../watcher.ts';
 
 interface Settings {
@@ -16,7 +24,7 @@ interface Settings {
   readonly records?: string | undefined;
 }
 
-/** `quorate watch --once`: judges logs as they are; 5 when there is something, or nothing to judge. */
+/** `quorate watch --once`: evaluates logs. Exits with 0 only if they had entries, all understood, and no alert. */
 export async function watchOnce(
   context: Context,
   files: readonly string[],
@@ -35,16 +43,28 @@ export async function watchOnce(
       if (alert.state === 'resolved') over.push(alert);
     },
   });
-  const logs = await readLogs(logsOf(context, files), (timed, { name }) => {
+  const inputs = openNamedLogs(files, context);
+  const evaluate = (timed: TimedEntry, log: string): void => {
     if (from !== undefined && timed.at < from) return;
     judged += 1;
-    watcher.see(timed, { log: name });
-  });
+    watcher.see(timed, { log });
+  };
+  const logs = await context.output.progress(
+    'reading the audit logs',
+    () => readLogs(inputs, evaluate, context.signal),
+    { terminalOnly: true },
+  );
+  watcher.finish();
+  for (const log of findDeletedLogs(logs.map(({ name }) => name)).keys()) {
+    watcher.report(missingLogFinding(log, 'deleted', Date.now()));
+  }
   const alerts = [...over, ...watcher.open].toSorted((a, b) => a.first - b.first);
   refuseNoLog(alerts, logs);
   show(context, alerts, logs, manual);
   if (judged === 0) context.output.warn(`nothing was judged: there is no entry${sinceText(from)}. ${IS_IT_ON}`);
-  return alerts.length > 0 || judged === 0 ? EXIT.unverified : EXIT.done;
+  const gaps = logs.flatMap(describeGaps);
+  if (gaps.length > 0) warn(`${gaps.join('. ')}. ${UNREADABLE_LOG_HINT}`);
+  return alerts.length > 0 || judged === 0 || gaps.length > 0 ? EXIT.unverified : EXIT.done;
 }
 
 /** A server that is in use always writes. */
@@ -52,12 +72,6 @@ const IS_IT_ON = 'Is this the log that the server writes, and is its audit devic
 
 const sinceText = (from: number | undefined): string =>
   from === undefined ? '' : ` since ${new Date(from).toISOString().slice(0, 19)}Z`;
-
-function logsOf(context: Context, files: readonly string[]): readonly Log[] {
-  return [...new Set(files)].map((file) =>
-    file === '-' ? { name: 'standard input', stream: context.stdin } : openLog(resolve(context.cwd, file)),
-  );
-}
 
 /** Milliseconds since 1970 of `24h` before now, or of a date. @throws QuorateError `usage`. */
 function parseSince(text: string, now: number): number {
@@ -69,27 +83,36 @@ function parseSince(text: string, now: number): number {
 }
 
 /** Nothing found in a file that is no log proves nothing. @throws QuorateError `file-invalid`. */
-function refuseNoLog(alerts: readonly Alert[], logs: readonly Reading[]): void {
+function refuseNoLog(alerts: readonly Alert[], logs: readonly LogSummary[]): void {
+  const truncated = logs.find(({ isTruncated = false }) => isTruncated);
+  if (truncated !== undefined) {
+    throw new QuorateError('file-invalid', `${truncated.name} cannot be decompressed: it is corrupt or truncated`, {
+      hint: 'Use another copy, or decompress the readable part into a file and name that.',
+    });
+  }
   const isAlone = alerts.length === 0 && logs.every(({ isOfServer }) => isOfServer);
-  const strange = logs.find(({ lines, unreadable }) => isAlone || (lines > 0 && unreadable === lines));
+  const strange = logs.find(
+    ({ lines, evaluated, isOfServer }) => isAlone || (lines > 0 && evaluated === 0 && !isOfServer),
+  );
   if (strange === undefined) return;
-  throw new QuorateError('file-invalid', `${strange.name} is not the log of an audit device`, {
-    hint: 'Name what file_path of the audit device says, in the format json. The log of the server itself is another one, and not enough.',
+  throw new QuorateError('file-invalid', `${strange.name} has no audit entry that can be read`, {
+    hint: `Name the file_path of the audit device; the server's own log is not enough. ${UNREADABLE_LOG_HINT}`,
   });
 }
 
 function show(
   { output }: Context,
   alerts: readonly Alert[],
-  logs: readonly Reading[],
+  logs: readonly LogSummary[],
   manual: string | undefined,
 ): void {
-  const lines = logs.reduce((sum, log) => sum + log.lines, 0);
-  for (const { name, unreadable } of logs) {
-    if (unreadable > 0) output.warn(`${name}: ${counted(unreadable, 'line is', 'lines are')} damaged, and not judged`);
-  }
+  const total = (count: 'lines' | 'evaluated' | 'ignored' | 'unreadable'): number =>
+    logs.reduce((sum, log) => sum + log[count], 0);
+  const lines = total('lines');
+  const others = `${total('ignored')} not audit entries, ${total('unreadable')} not understood`;
   output.result({ alerts: alerts.map((alert) => alertJson(alert, manual)), logs }, () => [
     ...alertLines(alerts, output.paint),
     `${counted(alerts.length, 'alert', 'alerts')} in ${counted(lines, 'line', 'lines')} of ${counted(logs.length, 'log', 'logs')}`,
+    ...(total('evaluated') === lines ? [] : [`Lines: ${total('evaluated')} evaluated, ${others}`]),
   ]);
 }

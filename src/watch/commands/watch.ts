@@ -9,14 +9,17 @@ import type { WatchConfig } from '../../config/watch.ts';
 import { EXIT, QuorateError } from '../../core/errors.ts';
 import { exclusively } from '../../core/files/exclusively.ts';
 import { makeFolder } from '../../core/files/make-folder.ts';
+import { openNamedLogs, STANDARD_INPUT } from '../../vault/audit/read.ts';
 import { alertJson, eventLines } from '../alert-text.ts';
 import { Canary } from '../canary.ts';
 import { CeremoniesUnderWay, openCeremonies } from '../ceremonies.ts';
+import { findDeadExceptions, findDeadRules } from '../check-settings.ts';
 import { expectedBy } from '../exceptions.ts';
 import { ExpiringKeys } from '../expiring-keys.ts';
 import { follow } from '../follow/follow.ts';
 import { Metrics } from '../metrics/metrics.ts';
 import { parseEndpoint, serveMetrics } from '../metrics/serve.ts';
+import { printable } from '../printable.ts';
 import { makeRules } from '../rules.ts';
 import { Rekeys } from '../rekeys.ts';
 import { watchSeals } from '../seals.ts';
@@ -34,7 +37,7 @@ export const command = defineCommand({
       variadic: true,
       optional: true,
       description:
-        'logs of file audit devices, and that of HashiCorp Vault itself (default: those of quorate.yaml); with --once also .gz, and - for stdin',
+        'audit logs, also as a container runtime or syslog stores them; - for standard input (default: those of quorate.yaml)',
     },
   ],
   options: {
@@ -53,6 +56,7 @@ export const command = defineCommand({
       text: 'after the fact, with rotated logs; exit 5 when something was found',
     },
     { command: 'quorate watch --once --since 24h --format json -', text: 'for scripts, from standard input' },
+    { command: 'quorate watch -', text: 'follow a pipe, as from kubectl logs -f or journalctl -f' },
   ],
   async run(context, values, given) {
     const config = await context.config();
@@ -60,8 +64,16 @@ export const command = defineCommand({
       ...{ logs: [], exceptions: [], rules: [] },
       'false-alarms-a-month': 1,
     };
+    const { warn } = context.output;
+    const deadRules: string[] = [];
+    const reportDeadRule = (problem: string): void => {
+      deadRules.push(problem);
+      warn(printable(problem));
+    };
+    findDeadRules(settings.rules).forEach(reportDeadRule);
+    for (const problem of findDeadExceptions(settings)) warn(problem);
     const judges = {
-      rules: makeRules(knownFrom(config), settings),
+      rules: makeRules(knownFrom(config), settings, reportDeadRule),
       isExpected: expectedBy(settings.exceptions),
     };
     if (values.explain === true) {
@@ -76,18 +88,18 @@ export const command = defineCommand({
     const { manual } = settings;
     if (values.once === true) {
       if (values.state !== undefined) throw new QuorateError('usage', '--state cannot be combined with --once');
-      return watchOnce(context, files, judges, { since: values.since, manual, records: config?.records });
+      const exit = await watchOnce(context, files, judges, { since: values.since, manual, records: config?.records });
+      return deadRules.length > 0 ? EXIT.unverified : exit;
     }
     if (values.since !== undefined) throw new QuorateError('usage', '--since needs --once');
-    if (files.includes('-')) throw new QuorateError('usage', 'standard input is read with --once only');
-    const { output, signal, cwd } = context;
+    const { output, signal } = context;
     const cluster = await clusterOf(context, config, { ...values, ...defined({ auth: settings.auth }) });
     const peers = cluster?.peers ?? [];
     const hasLogin = values.login !== undefined || settings.auth !== undefined;
     const keys = hasLogin && cluster !== undefined ? new ExpiringKeys(keysOf(context, cluster)) : undefined;
     const alertmanager = await linkAlertmanager(settings, context);
     const stateFile = await stateFileOf(context, values.state);
-    const logs = [...new Set(files.map((file) => resolve(cwd, file)))].map((log) => ({ log }));
+    const logs = openNamedLogs(files, context).map(({ name: log, stream }) => (log === STANDARD_INPUT ? { log, stream } : { log }));
     const watched = [...logs.map(({ log }) => log), ...peers.map(({ name }) => name)];
     output.say(`Watching ${watched.join(', ')}`);
     if (keys === undefined) output.say('Not watching for API keys that expire: that takes a login, watch: auth');
@@ -102,12 +114,11 @@ export const command = defineCommand({
     const served =
       values.metrics === undefined ? undefined : await serveMetrics(parseEndpoint(values.metrics), () => metrics.text);
     const { records } = config ?? {};
-    const { warn } = output;
     const ceremonies = records === undefined ? undefined : await openCeremonies(records, warn);
     const underWay = ceremonies === undefined ? undefined : new CeremoniesUnderWay(ceremonies);
     const busy = (): QuorateError =>
       new QuorateError('usage', `another quorate watch uses ${stateFile}`, { hint: 'Give each its own --state FILE.' });
-    await exclusively(`${stateFile}.lock`, { patience: 5000, busy }, () =>
+    const end = await exclusively(`${stateFile}.lock`, { patience: 5000, busy }, () =>
       follow({
         ...judges,
         rules: {
@@ -131,8 +142,12 @@ export const command = defineCommand({
           metrics.tell(alert);
         },
       }),
-    ).finally(() => served?.close());
-    return EXIT.done;
+    ).finally(() => {
+      // An open pipe would keep the process alive.
+      if (files.includes('-')) context.stdin.destroy();
+      served?.close();
+    });
+    return end === 'ended' ? EXIT.unverified : EXIT.done;
   },
 });
 

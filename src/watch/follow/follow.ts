@@ -1,8 +1,11 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import type { Alert, Finding } from '../finding.ts';
-import type { Advice, Source } from '../rule.ts';
+import { findDeletedLogs } from '../deleted-logs.ts';
+import type { Alert } from '../finding.ts';
+import { LOG_MISSING, lostLinesFinding, missingLogFinding, unreadableLinesFinding } from '../log-findings.ts';
+import type { Source } from '../rule.ts';
 import { type Judges, Watcher } from '../watcher.ts';
 import { LogFile } from './log-file.ts';
+import { LogStream } from './log-stream.ts';
 import { readState, writeState } from './state-file.ts';
 
 /** Between two looks at the logs, in milliseconds. */
@@ -11,10 +14,15 @@ const PACE = 500;
 const SAVE_EVERY = 10_000;
 /** A rotation leaves no log at the path for a moment. */
 const GRACE = 10_000;
+/** A log that never pauses must not starve the other logs and the checks of the servers. */
+const MAX_TURN_MS = 1000;
+/** Longer than a finding waits for the record of a ceremony. */
+const FLUSH_MS = 4500;
 
 /** `tell` gets every alert once; the state is written after it has returned. */
 interface Followed extends Judges {
-  readonly logs: readonly Source[];
+  /** A log with a `stream` is read from it; `log` is then only its name. */
+  readonly logs: readonly (Source & { readonly stream?: AsyncIterable<Buffer> })[];
   readonly stateFile: string;
   /** Called whenever the logs were looked at, unless its last call goes on still. */
   readonly beside?: readonly Beside[];
@@ -24,8 +32,24 @@ interface Followed extends Judges {
 /** Work that does not hold up the logs. It handles its own errors. @param now in milliseconds since 1970. */
 export type Beside = (watcher: Watcher, now: number) => Promise<void>;
 
-/** Follows logs until the signal comes. @throws QuorateError `file-invalid`, and as files do. */
-export async function follow({ logs, stateFile, beside = [], signal, ...judges }: Followed): Promise<void> {
+interface FollowedLog {
+  readonly source: Source;
+  readonly reader: LogFile | LogStream;
+  /** When it was first seen missing; 0 while it is there, and infinite once that was reported. */
+  missingSince: number;
+}
+
+/**
+ * Follows logs until the signal comes or a stream ends.
+ * @throws QuorateError `file-invalid`, and as files do.
+ */
+export async function follow({
+  logs,
+  stateFile,
+  beside = [],
+  signal,
+  ...judges
+}: Followed): Promise<'stopped' | 'ended'> {
   const state = await readState(stateFile);
   const unsaved = { alerts: false };
   const tell = (alert: Alert): void => {
@@ -33,88 +57,87 @@ export async function follow({ logs, stateFile, beside = [], signal, ...judges }
     unsaved.alerts = true;
   };
   const watcher = new Watcher({ ...judges, tell }, state);
-  const busy = new Set<Beside>();
-  const files = logs.map((source) => ({
-    source,
-    file: new LogFile(source.log, state?.logs[source.log], Date.now()),
-    gone: 0,
-  }));
+  const running = new Set<Beside>();
+  const deleted = findDeletedLogs(logs.flatMap(({ log, stream }) => (stream === undefined ? [log] : [])));
+  const followed = logs.map(({ stream, ...source }): FollowedLog => {
+    const { log } = source;
+    const reader =
+      stream === undefined
+        ? new LogFile(log, state?.logs[log], Date.now(), deleted.get(log))
+        : new LogStream(log, stream);
+    // An alert from before a restart is resolved if the log is back.
+    return { source, reader, missingSince: Date.now() };
+  });
+  const files = followed.flatMap(({ reader }) => (reader instanceof LogFile ? [reader] : []));
   let saved = 0;
   const save = async (): Promise<void> => {
     unsaved.alerts = false;
     saved = Date.now();
-    const memory = files.map(({ source, file }) => [source.log, file.save()] as const);
-    await writeState(stateFile, { ...watcher.save(), logs: { ...state?.logs, ...Object.fromEntries(memory) } });
+    const positions = Object.fromEntries(files.map((file) => [file.path, file.save()]));
+    await writeState(stateFile, { ...watcher.save(), logs: { ...state?.logs, ...positions } });
   };
-  const isOver = (): boolean => signal.aborted;
+  const runBeside = (now: number): void => {
+    for (const work of beside.filter((one) => !running.has(one))) {
+      running.add(work);
+      void work(watcher, now).finally(() => running.delete(work));
+    }
+  };
+  /** @returns whether the log has more entries. */
+  const readTurn = async ({ source, reader }: FollowedLog): Promise<boolean> => {
+    for (const end = Date.now() + MAX_TURN_MS; Date.now() < end && !signal.aborted;) {
+      const entries = await reader.next(Date.now());
+      if (entries === undefined) return false;
+      const now = Date.now();
+      for (const timed of entries) watcher.see(timed, source, now);
+      if (unsaved.alerts) await save();
+    }
+    return true;
+  };
+  const hasEnded = (): boolean => followed.some(({ reader }) => reader.state === 'ended');
   try {
     await save();
-    for (let isFirst = true; !isOver(); isFirst = false) {
-      for (const one of files) {
-        const { source, file } = one;
-        for (let found = await file.next(Date.now()); found !== undefined; found = await file.next(Date.now())) {
-          for (const timed of found) watcher.see(timed, source);
-          if (unsaved.alerts) await save();
-          if (isOver()) break;
-        }
-        const now = Date.now();
-        const { state: standing } = file;
-        if (standing === 'there') {
-          if (one.gone !== 0 || isFirst) watcher.resolve(GONE.rule, source.log, now);
-          one.gone = 0;
-        } else if (one.gone === 0) {
-          one.gone = now;
-        } else if (now - one.gone > GRACE) {
-          watcher.report(goneFinding(source, standing, now));
-          one.gone = Infinity;
-        }
-        if (file.takeLost()) watcher.report(lostFinding(source, now));
-        const damaged = file.takeUnreadable();
-        if (damaged > 0) watcher.report(damagedFinding(source, damaged, now));
-      }
-      for (const work of beside.filter((one) => !busy.has(one))) {
-        busy.add(work);
-        void work(watcher, Date.now()).finally(() => busy.delete(work));
-      }
+    while (!signal.aborted) {
+      let hasMore = false;
+      for (const log of followed) hasMore = (await readTurn(log)) || hasMore;
+      const isLast = hasEnded();
+      for (const log of followed) checkLog(log, watcher, Date.now());
+      if (isLast) break;
+      runBeside(Date.now());
       watcher.pass(Date.now());
       if (unsaved.alerts || Date.now() - saved > SAVE_EVERY) await save();
-      await pause(PACE, undefined, { signal }).catch(() => undefined);
+      await pause(hasMore ? 0 : PACE, undefined, { signal }).catch(() => undefined);
+    }
+    const isEnded = hasEnded() && !signal.aborted;
+    if (isEnded) {
+      watcher.finish();
+      // Findings that wait for a ceremony's record, and alerts that wait for the Alertmanager, still have to go out.
+      for (const end = Date.now() + FLUSH_MS; Date.now() < end; ) {
+runBeside(Date.now());
+await pause(PACE);
+}
     }
     await save();
+    return isEnded ? 'ended' : 'stopped';
   } finally {
-    for (const { file } of files) file.close();
+    for (const file of files) file.close();
   }
 }
 
-const GONE: Advice = {
-  rule: 'audit-log-missing',
-  severity: 'critical',
-  why: 'What the server does now is in no log that anybody can read.',
-  next: 'Send SIGHUP to the server, so that it opens the file anew, and find out who removed it. For a Vault standby that was never active, create the file empty.',
-};
-const GAP: Advice = {
-  rule: 'audit-gap',
-  severity: 'critical',
-  why: 'Nobody can say what happened in the lines that are missing, and whoever hides something begins with the log.',
-  next: 'Find out who changed or removed the file. Other copies, on the log host or in a backup, may have the lines.',
-  quiet: 3600,
-};
-
-function goneFinding({ log }: Source, state: string, at: number): Finding {
-  const what = state === 'deleted' ? `${log} was deleted; the server may write on into it` : `there is no ${log}`;
-  return { ...GONE, subject: log, what, at };
+/** Reports a log that is missing, or that has lines which cannot be evaluated. */
+function checkLog(followed: FollowedLog, watcher: Watcher, now: number): void {
+  const { reader } = followed;
+  const { log } = followed.source;
+  if (reader.takeLost()) watcher.report(lostLinesFinding(log, now));
+  const unreadable = reader.takeUnreadable();
+  if (unreadable > 0) watcher.report(unreadableLinesFinding(log, unreadable, now));
+  const { state } = reader;
+  if (state === 'there') {
+    if (followed.missingSince !== 0) watcher.resolve(LOG_MISSING.rule, log, now);
+    followed.missingSince = 0;
+  } else if (state === 'ended' || (followed.missingSince !== 0 && now - followed.missingSince > GRACE)) {
+    watcher.report(missingLogFinding(log, state, now));
+    followed.missingSince = Infinity;
+  } else if (followed.missingSince === 0) {
+    followed.missingSince = now;
+  }
 }
-
-const lostFinding = ({ log }: Source, at: number): Finding => ({
-  ...GAP,
-  subject: log,
-  what: `lines of ${log} are gone that were not read yet`,
-  at,
-});
-
-const damagedFinding = ({ log }: Source, count: number, at: number): Finding => ({
-  ...GAP,
-  subject: `${log} damaged`,
-  what: `${log} has damaged lines: ${count}`,
-  at,
-});

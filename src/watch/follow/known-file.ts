@@ -1,12 +1,13 @@
 import { createHash } from 'node:crypto';
-import { closeSync, fstatSync, openSync, readdirSync, readSync } from 'node:fs';
+import { closeSync, fstatSync, openSync, existsSync, readdirSync, realpathSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { gunzipSync, constants } from 'node:zlib';
-import { parseEntry } from '../../vault/audit-entry.ts';
+import { readHead } from '../../core/files/decompress.ts';
 
 /** As much of a file as its first line is looked for in. */
 const HEAD = 8192;
 const LINE_FEED = 0x0a;
+const ENTRY_TIME = /"(?:@timestamp|time)\\?":\\?"([^"\\]+)/;
+const ANY_TIME = /(\d{4}-\d\d-\d\dT[\d:.]+(?:Z|[+-]\d\d:?\d\d))/;
 
 /**
  * What a log begins with. Together with its inode it tells one file from another: a new file may get the inode of a deleted
@@ -20,29 +21,16 @@ export interface Head {
 }
 
 /** Undefined while there is no whole line. */
-export function headOf(descriptor: number): Head | undefined {
-  const buffer = Buffer.alloc(HEAD);
-  const start = buffer.subarray(0, readSync(descriptor, buffer, 0, HEAD, 0));
-  return headIn(isPacked(start) ? unpackedStart(start) : start);
-}
-
-const isPacked = (start: Uint8Array): boolean => start[0] === 0x1f && start[1] === 0x8b;
+export const headOf = (descriptor: number): Head | undefined => headIn(readHead(descriptor, HEAD).content);
 
 function headIn(start: Buffer): Head | undefined {
   const end = start.indexOf(LINE_FEED);
   if (end === -1 && start.length < HEAD) return undefined;
   const line = start.subarray(0, end === -1 ? HEAD : end);
-  const [, named, first] = /"(?:@timestamp|time)":"([^"]+)"|(\d{4}-\d\d-\d\dT\S+) \[/.exec(line.toString()) ?? [];
-  const time = Date.parse(parseEntry(line)?.time ?? named ?? first ?? '');
+  // A banner, or a line of traditional syslog, has no full date: a later line then gives the time.
+  const text = start.toString('latin1');
+  const time = Date.parse((ENTRY_TIME.exec(line.toString('latin1')) ?? ANY_TIME.exec(text))?.[1] ?? '');
   return { hash: createHash('sha256').update(line).digest('hex'), time: Number.isNaN(time) ? 0 : time };
-}
-
-function unpackedStart(start: Buffer): Buffer {
-  try {
-    return gunzipSync(start, { finishFlush: constants.Z_SYNC_FLUSH }).subarray(0, HEAD);
-  } catch {
-    return Buffer.alloc(0);
-  }
 }
 
 export interface KnownFile {
@@ -56,10 +44,12 @@ export interface KnownFile {
  * What is empty, or cannot be read, is left out.
  */
 export function relatives(log: string): readonly KnownFile[] {
-  const folder = dirname(log);
-  const found = readdirSync(folder)
-    .filter((name) => name.startsWith(basename(log)))
-    .flatMap((name) => describe(join(folder, name)) ?? []);
+  // Kubernetes rotates the file that the link in /var/log/containers points to.
+  const target = existsSync(log) ? realpathSync(log) : log;
+  const folder = dirname(target);
+  const found = (existsSync(folder) ? readdirSync(folder) : [])
+    .filter((name) => name.startsWith(basename(target)))
+    .flatMap((name) => describe(name === basename(target) ? log : join(folder, name)) ?? []);
   // While a log is copied to be emptied there are two: the log itself has all.
   const own = found.find(({ path }) => path === log);
   return found
@@ -72,10 +62,9 @@ function describe(path: string): KnownFile | undefined {
   try {
     descriptor = openSync(path, 'r');
     if (!fstatSync(descriptor).isFile()) return undefined;
-    const start = Buffer.alloc(2);
-    readSync(descriptor, start, 0, 2, 0);
-    const head = headOf(descriptor);
-    return head === undefined ? undefined : { path, head, packed: isPacked(start) };
+    const { content, isCompressed } = readHead(descriptor, HEAD);
+    const head = headIn(content);
+    return head === undefined ? undefined : { path, head, packed: isCompressed };
   } catch {
     return undefined;
   } finally {

@@ -1,7 +1,7 @@
 import { closeSync, createReadStream, fstatSync, openSync, readSync, statSync, type Stats } from 'node:fs';
+import { CorruptArchiveError, decompress } from '../../core/files/decompress.ts';
 import { fileError } from '../../core/files/file-faults.ts';
-import { Lines, type Timed } from '../lines.ts';
-import { unpacked } from '../reading.ts';
+import { AuditLogParser, type TimedEntry } from '../../vault/audit/parser.ts';
 import { type Head, headOf, type KnownFile, relatives } from './known-file.ts';
 
 const PIECE = 1 << 20;
@@ -31,11 +31,15 @@ interface Segment {
   head: Head | undefined;
   /** How many bytes were taken, those of an unfinished line too. */
   position: number;
-  lines: Lines;
+  lines: AuditLogParser;
   /** The time of its last change, while it is empty. */
   changed: number;
   /** When it last grew, in milliseconds of this machine. */
   grew: number;
+  /** Its size when it was first seen deleted. */
+  sizeAtDeletion: number | undefined;
+  /** Whether it has grown beyond that size, and no other file of the log has grown since. */
+  isWrittenAfterDeletion: boolean;
 }
 
 /** A compressed file that is read to its end once. */
@@ -53,20 +57,27 @@ export class LogFile {
   readonly #archives: Archive[] = [];
   #segments: Segment[] = [];
   #newest: number;
-  #unpacking: { readonly pieces: AsyncGenerator<Buffer>; readonly lines: Lines; position: number } | undefined;
+  #unpacking:
+    | { readonly pieces: AsyncGenerator<Buffer, undefined>; readonly lines: AuditLogParser; position: number }
+    | undefined;
   #isLost = false;
   #unreadable = 0;
 
-  /** @param memory without one the log is new, and read from its end on. */
-  constructor(path: string, memory: LogMemory | undefined, now: number) {
+  /**
+   * @param memory without one the log is new, and read from its end on.
+   * @param deleted a path in `/proc` to a deleted file of this log that the server still has open.
+   */
+  constructor(path: string, memory: LogMemory | undefined, now: number, deleted?: string) {
     this.path = path;
     this.#newest = memory?.newest ?? now;
     if (memory !== undefined) this.#resume(memory);
     else this.#segments = [open(path)].filter((one) => one !== undefined).map(atEnd);
+    const segment = deleted === undefined ? undefined : open(deleted);
+    if (segment !== undefined) this.#segments.unshift({ ...atEnd(segment), isWrittenAfterDeletion: true });
   }
 
   /** The next entries, at most as many as a megabyte has; undefined when there is nothing more for now. */
-  async next(now: number): Promise<readonly Timed[] | undefined> {
+  async next(now: number): Promise<readonly TimedEntry[] | undefined> {
     this.#look();
     if (this.#archives.length > 0) return this.#unpack();
     for (const segment of this.#segments) {
@@ -91,20 +102,21 @@ export class LogFile {
     return count;
   }
 
-  /** `missing`: nothing is at the path. `deleted`: and a server may write on into a file that nobody finds. */
+  /** `missing`: there is no file at the path. `deleted`: the server writes into a deleted file, or may do so. */
   get state(): 'there' | 'missing' | 'deleted' {
-    if (statOf(this.path) !== undefined) return 'there';
-    const last = this.#segments.at(-1);
-    return last !== undefined && fstatSync(last.descriptor).nlink === 0 ? 'deleted' : 'missing';
+    const isDeleted = (segment: Segment | undefined): boolean =>
+      segment !== undefined && fstatSync(segment.descriptor).nlink === 0;
+    if (statOf(this.path) === undefined) return isDeleted(this.#segments.at(-1)) ? 'deleted' : 'missing';
+    return this.#segments.some((segment) => segment.isWrittenAfterDeletion) ? 'deleted' : 'there';
   }
 
   save(): LogMemory {
     const [first, ...rest] = this.#archives;
     const { position = 0, lines } = this.#unpacking ?? {};
     const reached =
-      first === undefined ? [] : [{ ...first, offset: Math.max(first.offset, position - (lines?.pending ?? 0)) }];
+      first === undefined ? [] : [{ ...first, offset: Math.max(first.offset, position - (lines?.pendingBytes ?? 0)) }];
     const open = this.#segments.flatMap((segment) =>
-      segment.head === undefined ? [] : [{ head: segment.head, offset: segment.position - segment.lines.pending }],
+      segment.head === undefined ? [] : [{ head: segment.head, offset: segment.position - segment.lines.pendingBytes }],
     );
     const archives = [...reached, ...rest].map(({ head, offset }) => ({ head, offset }));
     return { places: [...archives, ...open], newest: this.#newest };
@@ -149,7 +161,8 @@ export class LogFile {
   /** Sees whether the path has another file now, and whether one was emptied. */
   #look(): void {
     for (const segment of [...this.#segments]) {
-      const { size, mtimeMs } = fstatSync(segment.descriptor);
+      const { size, mtimeMs, nlink } = fstatSync(segment.descriptor);
+      if (nlink === 0) segment.sizeAtDeletion ??= size;
       if (size < segment.position || !isStill(segment)) {
         this.#beginAnew(segment);
       } else if (segment.head === undefined && mtimeMs !== segment.changed) {
@@ -162,21 +175,24 @@ export class LogFile {
     if (there === undefined || this.#segments.some(({ id }) => id === idOf(there))) return;
     this.#addMissed();
     const segment = open(this.path);
-    if (segment !== undefined) this.#segments.push(segment);
+    if (segment === undefined) return;
+    // The server may have created this file. If not, its next write shows it.
+    for (const old of this.#segments) Object.assign(old, { sizeAtDeletion: undefined, isWrittenAfterDeletion: false });
+    this.#segments.push(segment);
   }
 
   /** What was not read yet of a file that was copied and emptied is in the copy. */
   #beginAnew(segment: Segment): void {
     const { head, position, lines } = segment;
     this.#unreadable += lines.takeUnreadable();
-    Object.assign(segment, { head: undefined, position: 0, lines: new Lines(), changed: 0 });
+    Object.assign(segment, { head: undefined, position: 0, lines: new AuditLogParser(), changed: 0 });
     const copy = relatives(this.path).find((one) => one.head.hash === head?.hash);
-    if (copy !== undefined) this.#add(copy, position - lines.pending);
+    if (copy !== undefined) this.#add(copy, position - lines.pendingBytes);
     else if (head !== undefined) this.#isLost = true;
     this.#addMissed();
   }
 
-  #readOn(segment: Segment, now: number): readonly Timed[] | undefined {
+  #readOn(segment: Segment, now: number): readonly TimedEntry[] | undefined {
     if (segment.head === undefined) {
       segment.head = headOf(segment.descriptor);
       this.#newest = Math.max(this.#newest, segment.head?.time ?? 0);
@@ -188,19 +204,25 @@ export class LogFile {
     if (length === 0 || !isStill(segment)) return undefined;
     segment.position += length;
     segment.grew = now;
+    for (const other of this.#segments)
+      other.isWrittenAfterDeletion = other === segment && segment.position > (segment.sizeAtDeletion ?? Infinity);
     return segment.lines.push(this.#buffer.subarray(0, length));
   }
 
-  async #unpack(): Promise<readonly Timed[]> {
+  async #unpack(): Promise<readonly TimedEntry[]> {
     const [archive] = this.#archives;
     if (archive === undefined) return [];
     this.#unpacking ??= {
-      pieces: unpacked(createReadStream(archive.path, { highWaterMark: PIECE })),
-      lines: new Lines(),
+      pieces: decompress(createReadStream(archive.path, { highWaterMark: PIECE })),
+      lines: new AuditLogParser(),
       position: 0,
     };
     const { pieces, lines, position } = this.#unpacking;
-    const piece = await pieces.next();
+    const piece = await pieces.next().catch((error: unknown) => {
+      if (!(error instanceof CorruptArchiveError)) throw fileError(archive.path, error);
+      this.#isLost = true;
+      return { done: true } as const;
+    });
     if (piece.done !== true) {
       this.#unpacking.position += piece.value.length;
       return lines.push(piece.value.subarray(Math.min(Math.max(archive.offset - position, 0), piece.value.length)));
@@ -216,7 +238,7 @@ export class LogFile {
     const last = this.#segments.at(-1);
     if (last === undefined || last.position === 0) return;
     this.#segments = this.#segments.filter((segment) => {
-      if (segment === last || now - segment.grew < FAREWELL) return true;
+      if (segment === last || segment.isWrittenAfterDeletion || now - segment.grew < FAREWELL) return true;
       closeSync(segment.descriptor);
       this.#unreadable += segment.lines.takeUnreadable();
       return false;
@@ -233,7 +255,17 @@ function open(path: string): Segment | undefined {
     throw fileError(path, error);
   }
   const id = idOf(fstatSync(descriptor));
-  return { descriptor, id, head: headOf(descriptor), position: 0, lines: new Lines(), changed: 0, grew: Date.now() };
+  return {
+    descriptor,
+    id,
+    head: headOf(descriptor),
+    position: 0,
+    lines: new AuditLogParser(),
+    changed: 0,
+    grew: Date.now(),
+    sizeAtDeletion: undefined,
+    isWrittenAfterDeletion: false,
+  };
 }
 
 /** The same, to be read from behind its last whole line. */

@@ -1,4 +1,4 @@
-import type { AuditEntry } from '../../vault/audit-entry.ts';
+import type { AuditEntry } from '../../vault/audit/entry.ts';
 import type { Baseline } from '../baseline/baseline.ts';
 import { KINDS } from '../baseline/kinds.ts';
 import type { Alert, Severity } from '../finding.ts';

@@ -1,57 +1,47 @@
-import { type AuditEntry, isRefused } from '../../vault/audit-entry.ts';
+import { isRefused } from '../../vault/audit/entry.ts';
 import type { Severity } from '../finding.ts';
-import { type Advice, alike, findingOf, fullPath, isWrite, type Rule } from '../rule.ts';
+import { type Advice, describeRequest, findingOf, fullPath, type Rule } from '../rule.ts';
+import type { Change } from './api-table.ts';
+import { createChangeSubjects } from './change-subjects.ts';
+import { classify } from './classify.ts';
 
 const ADVICE: Advice = {
   rule: 'configuration',
   severity: 'warning',
-  why: 'Policies, logins, mounts and plugins decide who reaches what. Whoever changes them can give themselves any right.',
-  next: 'Ask who made the change, and compare what is there with the reviewed files.',
+  why: 'Policies, auth methods, roles, keys and plugins decide who has which access. An attacker who changes them can gain any access.',
+  next: 'Ask who made the change, and compare the server with the reviewed files.',
   quiet: 3600,
 };
 
-const CHANGES: readonly (readonly [path: RegExp, change: string, severity: Severity])[] = [
-  [/^sys\/(?:audit|config\/auditing)\//, 'audit', 'critical'],
-  [/^sys\/plugins\//, 'plugin', 'critical'],
-  [/^sys\/polic(?:y|ies)\//, 'policy', 'warning'],
-  [/^sys\/(?:auth\/|config\/group-policy-application)|^identity\/(?!lookup\/)/, 'login', 'warning'],
-  // A secret id is one login more of a role, and made all day.
-  [
-    /^auth\/.+\/(?:roles?|users|certs|groups|map|organizations|config)(?:\/(?!.*\/(?:custom-)?secret-id)|$)/,
-    'login',
-    'warning',
-  ],
-  [/^sys\/(?:mounts\/|remount$)/, 'mount', 'warning'],
-  [/^sys\/(?:namespaces\/[^/]+$|quotas\/|config\/|workflows\/)/, 'server', 'warning'],
-];
-
-/** What a call changes about who reaches what, or undefined. */
-function configurationChange(entry: AuditEntry): (typeof CHANGES)[number] | undefined {
-  if (!isWrite(entry) || isRefused(entry)) return undefined;
-  return CHANGES.find(([path]) => path.test(entry.request.path));
-}
+const SEVERITIES: Readonly<Record<string, Severity>> = {
+  audit: 'critical',
+  plugin: 'critical',
+  policy: 'warning',
+  login: 'warning',
+  mount: 'warning',
+  server: 'warning',
+  engine: 'warning',
+  role: 'warning',
+  key: 'warning',
+} satisfies Record<Change, Severity>;
 
 /**
- * Somebody changes who reaches what.
- * @param explain what is known to write a path, such as `quorate shares setup`.
+ * Reports changes of the configuration, and refused attempts to change auditing.
+ * @param findWriter returns the command that is known to write a path, such as `quorate shares setup`.
  */
-export function configuration(explain: (path: string) => string | undefined = () => undefined): Rule {
+export function configuration(findWriter: (path: string) => string | undefined = () => undefined): Rule {
+  const subjectFor = createChangeSubjects();
   return {
     see(entry, at, report) {
-      const [, change, severity] = configurationChange(entry) ?? [];
-      // The server itself, which has no address, tries a new audit device.
-      if (change === undefined || severity === undefined || entry.request.remote_address === undefined) return;
-      const path = fullPath(entry);
-      const writer = explain(path);
-      const what = `${change} changed: ${entry.request.operation} ${path}`;
-      report(
-        findingOf(ADVICE, entry, at, {
-          subject: alike(entry, path),
-          severity,
-          what: writer === undefined ? what : `${what}, as ${writer} does`,
-          labels: { change },
-        }),
-      );
+      const change = classify(entry);
+      const severity = SEVERITIES[change];
+      // The server tests a new audit device with a request that has no address.
+      if (severity === undefined || entry.request.remote_address === undefined) return;
+      if (isRefused(entry) && change !== 'audit') return;
+      const writer = findWriter(fullPath(entry));
+      const request = describeRequest(entry, writer === undefined ? '' : `, as ${writer} does`);
+      const what = isRefused(entry) ? `attempt to change auditing: ${request}` : `${change} changed: ${request}`;
+      report(findingOf(ADVICE, entry, at, { subject: subjectFor(entry), severity, what, labels: { change } }));
     },
   };
 }

@@ -1,5 +1,6 @@
-import { type AuditEntry, isRefused, roleOf } from '../../vault/audit-entry.ts';
-import { type Advice, alike, findingOf, fullPath, type Rule } from '../rule.ts';
+import { roleOf } from '../../vault/audit/entry.ts';
+import { type Advice, alike, describeRequest, findingOf, fullPath, type Rule } from '../rule.ts';
+import { hasNodePolicy, type SharePaths } from './share-paths.ts';
 
 const ADVICE: Advice = {
   rule: 'foreign-share',
@@ -9,28 +10,23 @@ const ADVICE: Advice = {
   quiet: 3600,
 };
 
-/** Where `quorate shares setup` has the envelopes of a wallet, in a KV store of version 2. */
-const SHARE = /^.+?\/(?:data|subkeys|metadata|delete|undelete|destroy)\/([a-z0-9-]+)\/envelopes$/;
-
-/** The wallet whose key share a call is for. */
-export const walletOfShare = ({ request }: AuditEntry): string | undefined => SHARE.exec(request.path)?.[1];
-
 /**
  * A key share is asked for by anybody but its node.
  * @param roles the roles that a wallet's nodes log in as; without them, the policy of a node is enough.
  */
-export function foreignShare(roles: (wallet: string) => readonly string[] | undefined = () => undefined): Rule {
+export function foreignShare(
+  shares: SharePaths,
+  roles: (wallet: string) => readonly string[] | undefined = () => undefined,
+): Rule {
   return {
     see(entry, at, report) {
-      const wallet = walletOfShare(entry);
+      const wallet = shares.find(entry)?.wallet;
       if (wallet === undefined) return;
-      const policy = `quorate-shares-${wallet}-`;
-      const isNode = entry.auth?.policies?.some((one) => one.startsWith(policy) && !one.endsWith('-operator')) ?? false;
       const role = roleOf(entry);
-      if (isNode && (role === undefined || (roles(wallet)?.includes(role) ?? true))) return;
-      const refused = isRefused(entry) ? ', which was refused' : '';
-      const what = `a key share of the wallet ${wallet}: ${entry.request.operation} ${fullPath(entry)}${refused}`;
-      report(findingOf(ADVICE, entry, at, { subject: alike(entry, fullPath(entry)), what, labels: { wallet } }));
+      if (hasNodePolicy(entry, wallet) && (role === undefined || (roles(wallet)?.includes(role) ?? true))) return;
+      const what = `a key share of the wallet ${wallet}: ${describeRequest(entry)}`;
+      const subject = alike(entry, `${entry.request.operation} ${fullPath(entry)}`);
+      report(findingOf(ADVICE, entry, at, { subject, what, labels: { wallet } }));
     },
   };
 }

@@ -1,7 +1,7 @@
 import * as v from 'valibot';
-import { type AuditEntry, isLogin, isRefused } from '../../vault/audit-entry.ts';
+import { type AuditEntry, isLogin, isRefused } from '../../vault/audit/entry.ts';
 import { Bounded } from '../bounded.ts';
-import { type Advice, findingOf, type Rule } from '../rule.ts';
+import { type Advice, findingOf, loginPath, type Rule } from '../rule.ts';
 
 const ADVICE: Advice = {
   rule: 'guessing',
@@ -30,7 +30,7 @@ export function guessing(): Rule {
         const now = at - since > WINDOW ? { since: at, count: 1 } : { since, count: count + 1 };
         known.set(key, now);
         if (now.count < LIMIT) continue;
-        const what = `${now.count} refused logins within ten minutes at ${loginPath(entry)}`;
+        const what = `${now.count} refused logins within ten minutes at ${loginPath(entry.request.path)}`;
         report(findingOf(ADVICE, entry, at, { subject: key, what }));
       }
     },
@@ -39,10 +39,7 @@ export function guessing(): Rule {
   };
 }
 
-/** Without the name behind it, which may be a password that somebody typed in the wrong field. */
-const loginPath = ({ request }: AuditEntry): string => request.path.replace(/\/login(?:\/.*)?$/, '/login');
-
 function keysOf(entry: AuditEntry): readonly string[] {
   const { remote_address: from = '', path } = entry.request;
-  return path === loginPath(entry) ? [`from ${from}`] : [`from ${from}`, `at ${path}`];
+  return path === loginPath(path) ? [`from ${from}`] : [`from ${from}`, `at ${path}`];
 }

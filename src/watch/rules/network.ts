@@ -1,6 +1,6 @@
 import { isIPv4 } from 'node:net';
 import * as v from 'valibot';
-import { identityOf, isLogin, isRefused } from '../../vault/audit-entry.ts';
+import { identityOf, isLogin, isRefused } from '../../vault/audit/entry.ts';
 import { Bounded } from '../bounded.ts';
 import { type Advice, findingOf, type Rule } from '../rule.ts';
 

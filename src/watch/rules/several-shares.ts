@@ -1,8 +1,8 @@
 import * as v from 'valibot';
-import { identityOf } from '../../vault/audit-entry.ts';
+import { identityOf } from '../../vault/audit/entry.ts';
 import { Bounded } from '../bounded.ts';
 import { type Advice, findingOf, fullPath, type Rule } from '../rule.ts';
-import { walletOfShare } from './foreign-share.ts';
+import type { SharePaths } from './share-paths.ts';
 
 const ADVICE: Advice = {
   rule: 'several-shares',
@@ -16,16 +16,19 @@ const MOST = 5000;
 const MOST_PLACES = 16;
 
 /** One login asks for the key shares of several nodes, whatever its policies say. */
-export function severalShares(): Rule {
+export function severalShares(shares: SharePaths): Rule {
   const known = new Bounded(MOST, v.array(v.string()));
   return {
     see(entry, at, report) {
-      const wallet = walletOfShare(entry);
+      const share = shares.find(entry);
       const who = identityOf(entry);
-      if (wallet === undefined || who === undefined) return;
+      if (share === undefined || who === undefined) return;
+      const { wallet, store } = share;
       const places = known.get(`${who} ${wallet}`, () => []);
       const path = fullPath(entry);
-      if (!places.includes(path) && places.length < MOST_PLACES) places.push(path);
+      // Saved state may have whole paths in place of stores.
+      const isKnown = places.some((one) => one === store || one.startsWith(`${store}data/${wallet}/`));
+      if (!isKnown && places.length < MOST_PLACES) places.push(store);
       if (places.length < 2) return;
       const what = `key shares of ${places.length} nodes of the wallet ${wallet}, the last at ${path}`;
       report(findingOf(ADVICE, entry, at, { subject: `${who} ${wallet}`, what, labels: { wallet } }));

@@ -20,6 +20,7 @@ import { at } from '../../support/http.ts';
 import { describeOn } from '../../support/only-on.ts';
 import { PATHS, SERVER } from '../../support/server.ts';
 import { verifyAudit } from '../../../src/ceremony/record/audit/verify.ts';
+import { openLog } from '../../../src/vault/audit/read.ts';
 
 let crew: Crew;
 
@@ -96,7 +97,7 @@ describeOn('vault')('init of HashiCorp Vault', () => {
     ]);
     expect(events.find((one) => one.event === 'check' && one.code === 'audit')).toMatchObject({ ok: true });
     const files = cluster.peers.map(({ auditFile }) => auditFile);
-    const { audit } = await verifyAudit({ lines: events, files, others: () => Promise.resolve([]) });
+    const { audit } = await verifyAudit({ lines: events, logs: files.map(openLog), others: () => Promise.resolve([]) });
     // The trial rotation has no ceremony lock, and Vault 1 logs no rotation.
     const unfound = audit.calls.filter(({ state }) => state !== 'found').map(({ request, state }) => [request, state]);
     expect([unfound, audit.others]).toEqual([SERVER === 'vault' ? [] : [['PUT sys/rekey/init', 'not logged']], []]);

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { AuditEntry } from '../../../src/vault/audit-entry.ts';
+import type { AuditEntry } from '../../../src/vault/audit/entry.ts';
 import { kindOf, Spikes } from '../../../src/watch/baseline/spikes.ts';
 import type { Finding } from '../../../src/watch/finding.ts';
 import { sampled } from '../samples.ts';

@@ -1,10 +1,11 @@
 import { execFileSync } from 'node:child_process';
-import { existsSync, readdirSync, readFileSync, readlinkSync, unlinkSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, readlinkSync, renameSync, unlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { sharedCluster, temporaryFolder } from '../../support/cluster.ts';
-import { errorCode, type Running, startQuorate } from '../../support/quorate.ts';
+import { callPeer, sharedCluster, temporaryFolder } from '../../support/cluster.ts';
+import { errorCode, quorate, type Running, startQuorate } from '../../support/quorate.ts';
 import { waitUntil } from '../../support/wait.ts';
+import { WRAPPERS } from '../../vault/audit/wrappers.ts';
 import { callerOf, type Told, toldBy } from '../support.ts';
 
 const LOGROTATE = '/usr/sbin/logrotate';
@@ -127,6 +128,52 @@ describe('quorate watch', () => {
     await callerOf(live)('PUT', 'sys/policies/acl/after', { body: { policy: 'path "a" { capabilities = ["read"] }' } });
     await watch.tells('acl/after');
     await watch.end('SIGTERM');
+  });
+
+  it('reports a server that writes into a deleted file, whether it started before or after', async () => {
+    const live = shared();
+    const log = live.cluster.peers[0]!.auditFile;
+    const [early, late] = [new Watch(await temporaryFolder(), log), new Watch(await temporaryFolder(), log)];
+    await early.start();
+    renameSync(log, `${log}.replaced`);
+    writeFileSync(log, '');
+    unlinkSync(`${log}.replaced`);
+    await late.start();
+    await waitUntil('both report it', async () => {
+      await callPeer(live.cluster, 0, 'GET', 'sys/internal/ui/mounts');
+      return [early, late].every(({ told }) => told.some(({ rule }) => rule === 'audit-log-missing'));
+    });
+    const once = await quorate(['watch', '--once', '--format', 'json', log], { cwd: await temporaryFolder() });
+    expect(JSON.parse(once.stdout)).toMatchObject({ alerts: [{ rule: 'audit-log-missing' }] });
+    await live.cluster.kill(0, 'SIGHUP');
+    await waitUntil('both see that it is over', async () => {
+      await callPeer(live.cluster, 0, 'GET', 'sys/internal/ui/mounts');
+      return [early, late].every(({ told }) => told.some(({ state }) => state === 'resolved'));
+    });
+    await Promise.all([early.end('SIGTERM'), late.end('SIGTERM')]);
+  });
+
+  it('follows standard input, and fails when it ends', async () => {
+    const live = shared();
+    const log = live.cluster.peers[0]!.auditFile;
+    const start = async (): Promise<Running> =>
+      startQuorate(['watch', '--state', 'state.json', '-'], { cwd: await temporaryFolder(), input: null });
+    const [ending, stopped] = [await start(), await start()];
+    const told = [toldBy(ending), toldBy(stopped)];
+    const before = readFileSync(log).length;
+    await callerOf(live)('DELETE', 'sys/audit/piped');
+    // Only the request, as a device logs its own removal.
+    const request = readFileSync(log)
+      .subarray(before)
+      .toString()
+      .split('\n')
+      .find((line) => line.includes('piped'));
+    for (const { child } of [ending, stopped]) child.stdin?.write(`${WRAPPERS['CRI']!(request!)}\n`);
+    await waitUntil('both report it', () => told.every((some) => some.some(({ rule }) => rule === 'configuration')));
+    ending.child.stdin?.end();
+    stopped.child.kill('SIGTERM');
+    expect([(await ending.ended).status, (await stopped.ended).status]).toEqual([5, 0]);
+    expect(told.map((some) => some.some(({ rule }) => rule === 'audit-log-missing'))).toEqual([true, false]);
   });
 
   it('is one for each state, and does not begin with a damaged one', async () => {

@@ -122,6 +122,11 @@ describe('quorate watch --once', () => {
       request: { id: '1', operation: 'read', path: 'kv/a', remote_address: '10.0.0.1', ...change },
     })}\n`;
 
+  const QUIET = entry('2026-12-24T08:00:00Z', { path: 'kv/data/payroll/a', mount_type: 'kv' }).replace(
+    '["root"]',
+    '[]',
+  );
+
   it('reads rotated and compressed logs, from a time on', async () => {
     const cwd = await temporaryFolder();
     await writeFile(join(cwd, 'audit.log'), entry('2026-12-24T08:00:00Z'));
@@ -181,8 +186,28 @@ describe('quorate watch --once', () => {
     await writeFile(join(cwd, 'server.log'), '2026-12-24T08:00:00Z [INFO] core: vault is unsealed\n');
     expect(errorCode(await quorate(['watch', '--once', 'server.log'], { cwd }))).toBe('file-invalid');
     expect(errorCode(await quorate(['watch', '--once', 'none.log'], { cwd }))).toBe('file-missing');
-    await appendFile(join(cwd, 'server.log'), entry('2026-12-24T08:00:00Z'));
+    await writeFile(join(cwd, 'cut.gz'), gzipSync(QUIET.repeat(1000)).subarray(0, -9));
+    expect(errorCode(await quorate(['watch', '--once', 'cut.gz'], { cwd }))).toBe('file-invalid');
+    await appendFile(join(cwd, 'server.log'), QUIET);
+    expect(await quorate(['watch', '--once', 'server.log'], { cwd })).toMatchObject({ status: 0, stderr: '' });
+    await appendFile(join(cwd, 'server.log'), `${QUIET.slice(0, 60)}\n`);
     const ended = await quorate(['watch', '--once', 'server.log'], { cwd });
-    expect([ended.status, ended.stderr]).toEqual([5, expect.stringContaining('1 line is damaged')]);
+    expect([ended.status, ended.stdout]).toEqual([
+      5,
+      expect.stringContaining('1 evaluated, 1 not audit entries, 1 not understood'),
+    ]);
+  });
+
+  it.each([
+    ['exceptions: [{ rules: [configurations], path: sys/*, reason: r, until: 2099-01-01 }]', 0, 'unknown rule'],
+    ['rules: [{ name: a, paths: [v1/kv/*], why: w, next: n }]', 5, 'can never match'],
+    ['rules: [{ name: a, paths: [kv/payroll/*], why: w, next: n }]', 5, 'start with kv/data/'],
+  ])('warns of %s', async (settings, status, warning) => {
+    const cwd = await temporaryFolder();
+    await writeFile(join(cwd, 'audit.log'), QUIET);
+    const clusters = 'clusters: { a: { peers: [{ name: b, address: "https://b" }] } }';
+    await writeFile(join(cwd, 'quorate.yaml'), `${clusters}\nwatch: { ${settings} }\n`);
+    const ended = await quorate(['watch', '--once', 'audit.log'], { cwd });
+    expect([ended.status, ended.stderr.replaceAll(/\s+/g, ' ')]).toEqual([status, expect.stringContaining(warning)]);
   });
 });

@@ -2,7 +2,10 @@ import { copyFile, mkdir, readdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { recordSetup } from '../../../src/ceremony/record/audit/setups.ts';
+import { BUILD } from '../../support/access.ts';
+import { sharedBroker } from '../../support/broker.ts';
 import { type LiveCluster, temporaryFolder } from '../../support/cluster.ts';
+import { at } from '../../support/http.ts';
 import { SERVER } from '../../support/server.ts';
 import { sessionAt } from '../../support/session.ts';
 import { sharedWallet } from '../../support/wallet.ts';
@@ -113,5 +116,36 @@ describe('quorate shares setup', () => {
     );
     // The operator of this test has a root token.
     expect(found.map(({ rule }) => rule)).toEqual(['root-token']);
+  });
+});
+
+describe('setups that write to secrets engines', () => {
+  const shared = sharedBroker({ engine: 'postgresql', apply: false });
+
+  it('raise no alert', async () => {
+    const { live, run, root, folder } = shared();
+    await copyFile(live.cluster.configFile, join(folder, 'quorate.yaml'));
+    await copyFile(live.cluster.caFile, join(folder, 'ca.pem'));
+    const access = {
+      ...BUILD,
+      roles: [{ name: 'billing', method: 'cert', authority: 'keys', allow: { 'kv/a': ['read'] } }],
+      network: ['127.0.0.1/32'],
+      certificates: [{ mount: 'keys', authority: { 'name': 'Example keys', 'self-signed': '3650d' } }],
+    };
+    await writeFile(join(folder, 'access.yaml'), JSON.stringify(access));
+    const succeed = async (...args: readonly string[]): Promise<string> => {
+      const { status, stdout, stderr } = await run(args, root);
+      expect(status, stderr).toBe(0);
+      return stdout;
+    };
+    const work = async (): Promise<void> => {
+      await succeed('db', 'setup', 'setup.yaml', '--yes');
+      await succeed('access', 'setup', 'access.yaml', '--yes');
+      await succeed('access', 'key', 'issue', 'billing', '--holder', 'job', '--output', 'job.pem');
+      const listed = await succeed('access', 'key', 'list', 'billing', '--format', 'json');
+      await succeed('access', 'key', 'revoke', 'billing', String(at(JSON.parse(listed), 'keys', 0, 'accessor')));
+    };
+    // The operator of this test has a root token.
+    expect(briefly((await foundIn(live, work, folder)).filter(({ rule }) => rule !== 'root-token'))).toEqual([]);
   });
 });

@@ -1,3 +1,4 @@
+import { execFileSync, spawnSync } from 'node:child_process';
 import {
   appendFileSync,
   copyFileSync,
@@ -121,6 +122,19 @@ describe('a followed log', () => {
     log.close();
     log = new LogFile(path, memory, NOW);
     await read();
+    restart();
+    await read();
+    expect([seen, log.takeLost()]).toEqual([all(), false]);
+  });
+
+  it.for(['zstd', 'xz', 'bzip2'])('goes on after a restart in a file compressed by %s', async (program, { skip }) => {
+    skip(spawnSync(program, ['--help']).error !== undefined);
+    write();
+    await read();
+    write();
+    writeFileSync(`${path}.1`, execFileSync(program, ['-c', path]));
+    unlinkSync(path);
+    write();
     restart();
     await read();
     expect([seen, log.takeLost()]).toEqual([all(), false]);

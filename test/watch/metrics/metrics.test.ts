@@ -53,7 +53,7 @@ describe('the metrics', () => {
     const [entry] = sampled('login');
     const request = { ...entry!.request, path: `${CANARY}1` };
     const watcher = new Watcher({ rules: { metrics }, tell: () => undefined });
-    watcher.see({ entry: { ...entry!, request }, at: now }, { log: 'audit.log' });
+    watcher.see({ entry: { ...entry!, type: 'response', request }, at: now }, { log: 'audit.log' });
     expect(metrics.text).toContain(`\n${last} ${now / 1000}\n`);
     expect(metrics.text).toContain('\nquorate_watch_entries_total 0\n');
   });

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { AuditEntry } from '../../../src/vault/audit-entry.ts';
+import type { AuditEntry } from '../../../src/vault/audit/entry.ts';
 import type { Alert } from '../../../src/watch/finding.ts';
 import { makeRules } from '../../../src/watch/rules.ts';
 import { type Memory, Watcher } from '../../../src/watch/watcher.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { OwnRule, WatchException } from '../../../src/config/watch.ts';
-import type { AuditEntry } from '../../../src/vault/audit-entry.ts';
+import type { AuditEntry } from '../../../src/vault/audit/entry.ts';
 import { expectedBy } from '../../../src/watch/exceptions.ts';
 import type { Finding } from '../../../src/watch/finding.ts';
 import { ownRule } from '../../../src/watch/rules/own.ts';
@@ -34,6 +34,11 @@ describe('a rule of quorate.yaml', () => {
     expect(foundBy({ paths }, ...entries)).toEqual(['read kv/data/payroll/a/b', 'read team/a/secret']);
   });
 
+  it('takes a plus inside a segment literally, and ignores a leading slash', () => {
+    const entries = [entry('read', 'kv/c++'), entry('read', 'kv/cc')];
+    expect(foundBy({ paths: ['/kv/c++'] }, ...entries)).toEqual(['read kv/c++']);
+  });
+
   it('is about some operations only, where it names them', () => {
     const entries = [entry('read', 'kv/a'), entry('delete', 'kv/a')];
     expect(foundBy({ paths: ['kv/*'], operations: ['delete'] }, ...entries)).toEqual(['delete kv/a']);
@@ -48,6 +53,7 @@ describe('an exception', () => {
     who: 'approle (backup)',
     from: '10.1.2.3',
     what: 'a snapshot of everything: read sys/storage/raft/snapshot',
+    request: { operation: 'read', path: 'sys/storage/raft/snapshot', refused: false },
     at: NOON,
     why: '',
     next: '',
@@ -58,6 +64,10 @@ describe('an exception', () => {
     ['a rule', {}, true],
     ['another rule', { rules: ['root-token'] }, false],
     ['all that it names', { who: 'approle (backup)', from: '10.1.0.0/16', about: 'sys/storage/raft/snapshot' }, true],
+    ['the fields of a request', { path: ['sys/+/raft/*'], operation: ['read'], refused: false }, true],
+    ['a longer path', { path: ['sys/storage'] }, false],
+    ['another operation', { operation: ['update'] }, false],
+    ['refused requests', { refused: true }, false],
     ['somebody else', { who: 'approle (ci)' }, false],
     ['another network', { from: '10.2.0.0/16' }, false],
     ['something else', { about: 'sys/raw' }, false],

@@ -1,15 +1,14 @@
-import { resolve } from 'node:path';
 import { clusterOptions, loginOption } from '../../../cli/cluster-options.ts';
 import { defineCommand } from '../../../cli/command.ts';
 import { logIn } from '../../../cli/log-in.ts';
 import { showDuration } from '../../../core/duration.ts';
 import { EXIT, QuorateError } from '../../../core/errors.ts';
-import { linesOf } from '../../../core/files/lines.ts';
-import { fittedTable } from '../../../core/layout.ts';
+import { fittedTable, minuteOf } from '../../../core/layout.ts';
+import { type LogSummary, openNamedLogs, UNREADABLE_LOG_HINT } from '../../../vault/audit/read.ts';
 import { type AccessKey, expiringKeys, replacedKeys, type RoleAt } from '../../keys.ts';
 import { openAllKeys, openKeys } from '../../open-keys.ts';
 import type { RoleKeys } from '../../role-keys.ts';
-import { lastUses, type Use } from '../../last-use.ts';
+import { isAbsentFromLogs, readKeyLogins, type Use } from '../../last-use.ts';
 import { described, mountOption, roleAt } from './options.ts';
 
 const DAYS = 14;
@@ -39,8 +38,12 @@ export const command = defineCommand({
     const days = values.days === undefined ? DAYS : Number(values.days);
     if (!/^[0-9]{1,4}$/.test(values.days ?? '0')) throw new QuorateError('usage', '--days takes a number of days');
     for (const name of names) roleAt(name, values.mount);
-    const files = (values['audit-log'] ?? []).map((file) => resolve(context.cwd, file));
-    const uses = await lastUses(files.map(linesOf));
+    const files = openNamedLogs(values['audit-log'] ?? [], context);
+    const logins = await context.output.progress(
+      'reading the audit logs',
+      () => readKeyLogins(files, context.signal),
+      { terminalOnly: true },
+    );
     const { session } = await logIn(context, values, { unchecked: true });
     const roles: RoleKeys[] = [];
     for (const name of names) roles.push(await openKeys(session, name, values.mount));
@@ -70,19 +73,20 @@ export const command = defineCommand({
               ? 'expires'
               : 'good';
         const byServer = key.used === undefined ? null : { at: key.used, from: undefined };
-        rows.push({ at, key, state, use: uses.get(key.id ?? '') ?? byServer });
+        rows.push({ at, key, state, use: logins.lastUses.get(key.id ?? '') ?? byServer });
       }
     }
     const { paint } = context.output;
     const now = Date.now();
     const since = (time: number): string => `${showDuration((now - time) / 1000)} ago`;
-    const neverSeen = files.length === 0 ? 'unknown' : 'not in the log';
+    const describeUnused = (key: AccessKey): string => (isAbsentFromLogs(key, logins) ? 'not in the log' : 'unknown');
     const shown = rows.map(({ at, key, state, use }) => ({
       ...described(at, key),
       state,
       lastUse: use === null ? null : { at: new Date(use.at).toISOString(), from: use.from ?? null },
+      absentFromLogs: use === null && isAbsentFromLogs(key, logins),
     }));
-    context.output.result({ keys: shown, days }, (width) => {
+    context.output.result({ keys: shown, days, logs: logins.logs }, (width) => {
       if (rows.length === 0) return ['There are no keys.'];
       const lines = rows.map(({ at, key, state, use }) => [
         at.role,
@@ -91,14 +95,31 @@ export const command = defineCommand({
         since(key.created),
         key.expires === undefined ? 'never' : `in ${showDuration((key.expires - now) / 1000)}`,
         key.networks.length === 0 ? paint.bad('any') : key.networks.join(' '),
-        use === null ? neverSeen : `${since(use.at)}${use.from === undefined ? '' : `, ${use.from}`}`,
+        use === null ? describeUnused(key) : `${since(use.at)}${use.from === undefined ? '' : `, ${use.from}`}`,
         key.accessor,
       ]);
       const header = ['role', 'holder', 'state', 'issued', 'expires', 'networks', 'last use', 'key'];
       return fittedTable(lines, header, width);
     });
-    return rows.some(({ state }) => state === 'expires' || state === 'to revoke') ? EXIT.unverified : EXIT.done;
+    const { gaps, logs } = logins;
+    if (logs.length > 0) context.output.say(describeSpan(logs));
+    if (gaps.length > 0) context.output.warn(`logins may be missing: ${gaps.join('. ')}. ${UNREADABLE_LOG_HINT}`);
+    if (logs.length > 0 && rows.some(({ key }) => key.id === undefined)) {
+      context.output.warn('logins with keys that quorate did not issue cannot be found in audit logs');
+    }
+    const needsAction = rows.some(({ state }) => state === 'expires' || state === 'to revoke');
+    return needsAction || gaps.length > 0 ? EXIT.unverified : EXIT.done;
   },
 });
 
 type State = 'good' | 'expires' | 'replaced' | 'to revoke';
+
+function describeSpan(logs: readonly LogSummary[]): string {
+  const times = logs
+    .flatMap(({ from, to }) => [from ?? [], to ?? []].flat())
+    .sort((a, b) => Date.parse(a) - Date.parse(b));
+  const [first, last] = [times[0], times.at(-1)];
+  return first === undefined || last === undefined
+    ? 'The logs cover no time.'
+    : `The logs cover ${minuteOf(first)} to ${minuteOf(last)} UTC.`;
+}

@@ -2,6 +2,7 @@ import { dirname, resolve } from 'node:path';
 import type { ClusterChoice } from '../../../cli/connect-cluster.ts';
 import type { Context } from '../../../cli/context.ts';
 import { logIn } from '../../../cli/log-in.ts';
+import { openNamedLogs } from '../../../vault/audit/read.ts';
 import { RecordedCeremonies } from '../../record/audit/ceremonies.ts';
 import { askAuditHashes } from '../../record/audit/hashes.ts';
 import { type AuditResult, verifyAudit } from '../../record/audit/verify.ts';
@@ -19,7 +20,7 @@ export async function compareWithLogs(
   { folder, record }: RecordPlace,
   logs: readonly string[],
 ): Promise<AuditResult> {
-  const { cwd, signal, output } = context;
+  const { signal, output } = context;
   const { lines } = await readRecord(record);
   const asks = [choice.cluster, choice.address, choice.login, choice.peer].some((one) => one !== undefined);
   const login = asks ? await logIn(context, choice, { unchecked: false }) : undefined;
@@ -27,7 +28,7 @@ export async function compareWithLogs(
     return await output.progress('reading the audit logs', () =>
       verifyAudit({
         lines,
-        files: logs.map((file) => resolve(cwd, file)),
+        logs: openNamedLogs(logs, context),
         others: async () => {
           const beside = new RecordedCeremonies(dirname(resolve(folder)));
           await beside.refresh();

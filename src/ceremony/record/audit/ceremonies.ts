@@ -2,11 +2,15 @@ import type { Dirent, Stats } from 'node:fs';
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isQuorateError } from '../../../core/errors.ts';
-import type { AuditEntry } from '../../../vault/audit-entry.ts';
+import type { AuditEntry } from '../../../vault/audit/entry.ts';
 import { RECORD_FILE } from '../folder.ts';
 import { readRecord } from '../read.ts';
 import { type LoggedCall, loggedCall } from './logged.ts';
 import { fits, isAfter, isNear, type RecordedCall, type RecordedCeremony, recordedCeremony } from './recorded.ts';
+
+/** A peer makes this request itself, without a token, so no record has it. */
+const PEER_JOIN = 'sys/storage/raft/bootstrap/answer';
+const JOINING_KINDS = new Set(['init', 'unseal', 'recover', 'restore-snapshot']);
 
 /**
  * The ceremonies whose records are in a folder, also those that are under way. Records are read, and not verified: who
@@ -71,6 +75,9 @@ export class RecordedCeremonies {
   ceremonyOf(entry: AuditEntry): string | undefined {
     const call = loggedCall(entry);
     if (call === undefined) return this.#readerOf(entry);
+    if (call.path === PEER_JOIN) {
+      return this.all().find(({ kind, from, to }) => JOINING_KINDS.has(kind) && isNear(call, from, to))?.id;
+    }
     const named = [...call.nonces, ...call.accessors]
       .map((text) => this.#owners.get(text))
       .find((one) => one !== undefined);

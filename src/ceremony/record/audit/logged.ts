@@ -1,5 +1,5 @@
 import { defined } from '../../../core/defined.ts';
-import { type AuditEntry, isRefused, whoIs } from '../../../vault/audit-entry.ts';
+import { type AuditEntry, isRefused, whoIs } from '../../../vault/audit/entry.ts';
 import { isRecord } from '../../../vault/fields.ts';
 import { OperationTracker } from './operation-tracker.ts';
 
@@ -101,9 +101,6 @@ const KINDS: readonly (readonly [RegExp, string])[] = [
   [/^sys\/namespaces\/.+\/unseal$/, 'unseal of a namespace'],
   [/^sys\/storage\/raft\/snapshot(?:-force)?$/, 'restored snapshot'],
 ];
-
-/** For the lines of a log, before they are parsed: all that `quorumKind` knows. */
-export const QUORUM_LINES = String.raw`sys\\?/(?:rotate|rekey|replication|generate-|seal|namespaces|storage\\?/raft)`;
 
 /** What people do together, or what undoes it, by the path of a call that changes something. */
 export function quorumKind(path: string): string | undefined {

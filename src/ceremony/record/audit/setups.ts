@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import * as v from 'valibot';
 import { readText, writeExclusive } from '../../../core/files/files.ts';
 import { makeFolder } from '../../../core/files/make-folder.ts';
-import type { AuditEntry } from '../../../vault/audit-entry.ts';
+import type { AuditEntry } from '../../../vault/audit/entry.ts';
 import type { Session } from '../../../vault/peer.ts';
 import { readLookup } from '../../../vault/responses.ts';
 import { takesHash } from '../events.ts';
@@ -33,9 +33,9 @@ const statement = v.strictObject({
 });
 type Statement = v.InferOutput<typeof statement>;
 
-/** What a setup by quorate may write of a configuration: no people, no plugins, no audit devices. */
+/** The paths that a setup may write: roles, mounts and secrets engines, but no users, plugins or audit devices. */
 const SETTABLE =
-  /^(?:sys\/(?:policies\/acl\/quorate-|(?:auth|mounts)\/|quotas\/rate-limit\/quorate-|config\/auditing\/request-headers\/idempotency-key$)|auth\/.+\/(?:role|roles|certs|config)(?:\/|$))/;
+  /^(?:sys\/(?:policies\/acl\/quorate-|(?:auth|mounts)\/|quotas\/rate-limit\/quorate-|config\/auditing\/request-headers\/idempotency-key$)|auth\/.+\/(?:role|roles|certs|config)(?:\/|$)|(?!sys\/|auth\/|identity\/))/;
 
 /**
  * Says in the folder of the records, before a setup changes anything, what it will change and with which login. The login

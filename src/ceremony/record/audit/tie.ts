@@ -1,6 +1,5 @@
 import { defined } from '../../../core/defined.ts';
 import { type LoggedCall, type LoggedOperation, quorumOperations } from './logged.ts';
-import type { LogSpan } from './logs.ts';
 import { fits, isAfter, isNear, type RecordedCall, type RecordedCeremony, SLACK } from './recorded.ts';
 
 /**
@@ -17,6 +16,19 @@ interface TiedCall {
   readonly state: Tied;
   /** When the server took it, by its own clock. */
   readonly time?: string;
+}
+
+/** The time span and the completeness of one log. */
+export interface LogSpan {
+  readonly file: string;
+  readonly lines: number;
+  /** The times of its first and its last entry, as the server wrote them; absent where it has none. */
+  readonly from?: string;
+  readonly to?: string;
+  /** Lines that were not understood. */
+  readonly unread: number;
+  /** Whether it is compressed, and corrupt or truncated. */
+  readonly cut: boolean;
 }
 
 /** A quorum operation in the logs that is not of the ceremony. */

@@ -1,16 +1,18 @@
 import { finding, type VerifyFinding } from '../finding.ts';
 import type { RecordLine } from '../events.ts';
 import { counted } from '../../../core/layout.ts';
-import type { AuditEntry } from '../../../vault/audit-entry.ts';
+import { defined } from '../../../core/defined.ts';
+import type { TimedEntry } from '../../../vault/audit/parser.ts';
+import { type LogInput, readLogs } from '../../../vault/audit/read.ts';
+import { isRekeyFromServerLog } from '../../../vault/audit/server-log.ts';
 import type { AuditHashes } from './hashes.ts';
-import { LoggedCalls, QUORUM_LINES, quorumKind } from './logged.ts';
-import { type LogSpan, readLog } from './logs.ts';
+import { type LoggedCall, LoggedCalls, quorumKind } from './logged.ts';
 import { isNear, type RecordedCeremony, recordedCeremony, SLACK } from './recorded.ts';
-import { type AuditTie, type OtherOperation, tie } from './tie.ts';
+import { type AuditTie, type LogSpan, type OtherOperation, tie } from './tie.ts';
 
 export interface AuditOptions {
   readonly lines: readonly RecordLine[];
-  readonly files: readonly string[];
+  readonly logs: readonly LogInput[];
   /** The other ceremonies that are known, which may explain what else is in the logs. */
   readonly others: () => Promise<readonly RecordedCeremony[]>;
   /** Asks a server for what its audit devices write in place of a text, where the record does not say it. */
@@ -26,20 +28,28 @@ export interface AuditResult {
 /**
  * Compares a ceremony's record with the audit logs of its servers: whether they have its calls, and which quorum
  * operations they have besides.
- * @throws QuorateError as `readLog`, and whatever `ask` and `others` throw.
+ * @throws QuorateError as `readLogs`, and whatever `ask` and `others` throw.
  */
 export async function verifyAudit(options: AuditOptions): Promise<AuditResult> {
   const [known, asked] = await askForMissing(recordedCeremony(options.lines), options.ask);
-  // Operations of a quorum at any time; what else the record names only then, as it may be called all day.
-  const logged = new LoggedCalls((call) => quorumKind(call.path) !== undefined || isNear(call, known.from, known.to));
-  const wanted = wantedLines(known);
-  const logs: LogSpan[] = [];
-  for (const file of options.files) {
-    const take = (entry: AuditEntry): void => {
-      logged.add(entry, file);
-    };
-    logs.push(await readLog(file, wanted, take, options.signal));
-  }
+  const isNamed = namedIn(known);
+  // Quorum operations count at any time. Other calls that the record names may be made all day.
+  const logged = new LoggedCalls(
+    (call) => quorumKind(call.path) !== undefined || (isNear(call, known.from, known.to) && isNamed(call)),
+  );
+  const add = ({ entry }: TimedEntry, file: string): void => {
+    // A rekey in a server log has no audit entry to compare with.
+    if (!isRekeyFromServerLog(entry)) logged.add(entry, file);
+  };
+  const logs = (await readLogs(options.logs, add, options.signal)).map(
+    ({ name, lines, from, to, unreadable, isTruncated = false, isOfServer }): LogSpan => ({
+      file: name,
+      lines,
+      ...(isOfServer ? {} : defined({ from, to })),
+      unread: unreadable,
+      cut: isTruncated,
+    }),
+  );
   const calls = logged.sorted();
   const others = await options.others();
   const audit = { logs, ...tie(known, calls, others) };
@@ -77,14 +87,13 @@ async function askForMissing(
   return [{ ...ceremony, texts }, missing];
 }
 
-/** Quorum operations, and what the record names, whoever wrote it into the log, escaped or not. */
-function wantedLines({ calls, texts }: RecordedCeremony): RegExp {
-  // The end of a root token is known by its accessor.
+/** Returns a test for calls with a path, a nonce or a token of the ceremony. */
+function namedIn({ calls, texts }: RecordedCeremony): (call: LoggedCall) => boolean {
+  // The revocation of a root token is known by its accessor.
   const paths = calls.flatMap(({ request, accessor }) => (accessor === undefined ? (request.split(' ')[1] ?? []) : []));
-  const named = [...new Set([...paths, ...[...texts.values()].flat()])].map((text) =>
-    text.replaceAll(/[.*+?^${}()|[\]\\]/g, String.raw`\$&`).replaceAll('/', String.raw`\\?/`),
-  );
-  return new RegExp([QUORUM_LINES, ...named].join('|'));
+  const known = new Set([...texts.values()].flat());
+  return ({ path, nonces, accessors }) =>
+    paths.some((one) => path.includes(one)) || [...nonces, ...accessors].some((text) => known.has(text));
 }
 
 const clock = (at: number | string): string => `${new Date(at).toISOString().slice(0, 19).replace('T', ' ')} UTC`;

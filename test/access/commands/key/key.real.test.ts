@@ -1,12 +1,13 @@
 import { createHash } from 'node:crypto';
-import { readFile, stat } from 'node:fs/promises';
+import { readFile, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { gzipSync } from 'node:zlib';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { BUILD, ELSEWHERE, HOME, logInFrom, sharedBench } from '../../../support/access.ts';
 import { startCuttingProxy } from '../../../support/cutting-proxy.ts';
 import { at } from '../../../support/http.ts';
 import { type Ended, errorCode, startQuorate } from '../../../support/quorate.ts';
-import { FLAVOUR, SERVER } from '../../../support/server.ts';
+import { SERVER } from '../../../support/server.ts';
 
 interface Listed {
   readonly accessor: string;
@@ -68,11 +69,17 @@ describe(`access key on ${SERVER}`, () => {
   it('shows who has it, when it was last used and from where, and warns before it expires', async () => {
     const bench = await shared();
     expect(await keysOf('github')).toMatchObject([{ state: 'good', lastUse: null, networks: [`${HOME}/32`] }]);
-    if (FLAVOUR === 'openbao') {
-      const log = ['--audit-log', bench.live.cluster.peers[0]?.auditFile ?? ''];
-      const seen = (await listed(...log)).find(({ holder }) => holder === 'github');
-      expect(seen?.lastUse?.from).toBe(HOME);
-    }
+    const log = await readFile(bench.live.cluster.peers[0]?.auditFile ?? '');
+    await writeFile(join(bench.folder, 'audit.log.1'), gzipSync(log));
+    const seen = (await listed('--audit-log', 'audit.log.1')).find(({ holder }) => holder === 'github');
+    expect(seen?.lastUse?.from).toBe(HOME);
+    await writeFile(join(bench.folder, 'cut.log'), log.subarray(0, 100));
+    const cut = await key({}, 'list', 'ci', '--audit-log', 'cut.log');
+    expect([cut.status, cut.stdout.includes('unknown'), cut.stdout.includes('not in the log')]).toEqual([
+      5,
+      true,
+      false,
+    ]);
     expect((await key({}, 'list')).status).toBe(4);
     const [soon, late] = [await key({}, 'list', 'ci', '--days', '31'), await key({}, 'list', 'ci', '--days', '29')];
     expect([soon.status, late.status], soon.stderr).toEqual([5, 0]);

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
 import { RecordedCeremonies } from '../../../../src/ceremony/record/audit/ceremonies.ts';
 import type { RecordLine } from '../../../../src/ceremony/record/events.ts';
-import type { AuditEntry } from '../../../../src/vault/audit-entry.ts';
+import type { AuditEntry } from '../../../../src/vault/audit/entry.ts';
 import { call, hmac, loggedToken, recordOf, rootToken } from './samples.ts';
 
 const records = mkdtempSync(join(tmpdir(), 'quorate-records-'));

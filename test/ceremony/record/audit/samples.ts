@@ -1,6 +1,6 @@
 import { defined } from '../../../../src/core/defined.ts';
 import type { RecordEvent, RecordLine } from '../../../../src/ceremony/record/events.ts';
-import type { AuditEntry } from '../../../../src/vault/audit-entry.ts';
+import type { AuditEntry } from '../../../../src/vault/audit/entry.ts';
 
 const START = Date.parse('2027-01-12T10:00:00.000Z');
 

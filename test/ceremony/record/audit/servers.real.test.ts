@@ -6,12 +6,13 @@ import { command } from '../../../../src/ceremony/commands/ceremony/verify.ts';
 import { RecordedCeremonies } from '../../../../src/ceremony/record/audit/ceremonies.ts';
 import { askAuditHashes } from '../../../../src/ceremony/record/audit/hashes.ts';
 import { type AuditOptions, verifyAudit } from '../../../../src/ceremony/record/audit/verify.ts';
+import { openLog } from '../../../../src/vault/audit/read.ts';
 import type { Verification } from '../../../../src/ceremony/record/verify.ts';
 import type { Command } from '../../../../src/cli/command.ts';
 import { Secret } from '../../../../src/core/secret.ts';
-import type { AuditEntry } from '../../../../src/vault/audit-entry.ts';
+import type { AuditEntry } from '../../../../src/vault/audit/entry.ts';
 import type { Finding } from '../../../../src/watch/finding.ts';
-import { Lines } from '../../../../src/watch/lines.ts';
+import { AuditLogParser } from '../../../../src/vault/audit/parser.ts';
 import { makeRules } from '../../../../src/watch/rules.ts';
 import { Watcher } from '../../../../src/watch/watcher.ts';
 import { dataOf } from '../../../../src/vault/responses.ts';
@@ -115,7 +116,7 @@ describe(`records of ceremonies and the audit log of ${SERVER}`, () => {
       return true;
     };
     const watcher = new Watcher({ rules: makeRules(), isRecorded, tell: () => undefined });
-    for (const timed of new Lines().push(readFileSync(log))) watcher.see(timed, { log });
+    for (const timed of new AuditLogParser().push(readFileSync(log))) watcher.see(timed, { log });
     expect(owners).toEqual([basename(kept[1] ?? ''), basename(kept[1] ?? ''), undefined, undefined]);
   });
 
@@ -126,7 +127,7 @@ describe(`records of ceremonies and the audit log of ${SERVER}`, () => {
     const released = whole.filter(({ event }) => event !== 'audit.hashes');
     const session = peersOf(live.cluster)[0]!.session(Secret.fromText(token));
     const compare = async (options: Pick<AuditOptions, 'lines' | 'ask'>): Promise<readonly string[]> =>
-      wrongIn(await verifyAudit({ ...options, files: [log], others: () => Promise.resolve([]) })).filter(
+      wrongIn(await verifyAudit({ ...options, logs: [openLog(log)], others: () => Promise.resolve([]) })).filter(
         (text) => !text.startsWith('fail: no record explains'),
       );
     const ask: AuditOptions['ask'] = (text) => askAuditHashes(session, text);

@@ -3,8 +3,9 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { loggedCall } from '../../../../src/ceremony/record/audit/logged.ts';
 import { verifyAudit } from '../../../../src/ceremony/record/audit/verify.ts';
+import { openLog } from '../../../../src/vault/audit/read.ts';
 import type { RecordEvent } from '../../../../src/ceremony/record/events.ts';
-import type { AuditEntry } from '../../../../src/vault/audit-entry.ts';
+import type { AuditEntry } from '../../../../src/vault/audit/entry.ts';
 import { makeRules } from '../../../../src/watch/rules.ts';
 import { type Memory, Watcher } from '../../../../src/watch/watcher.ts';
 import { temporaryFolder } from '../../../support/cluster.ts';
@@ -43,7 +44,7 @@ async function problems(
   const files = logs.map((_, index) => join(folder, `${index}.log`));
   for (const [index, log] of logs.entries()) await writeFile(files[index] ?? '', text(log));
   const others = (): Promise<[]> => Promise.resolve([]);
-  const { findings } = await verifyAudit({ lines: recordOf('own', 0, ...events), files, others });
+  const { findings } = await verifyAudit({ lines: recordOf('own', 0, ...events), logs: files.map(openLog), others });
   return findings.flatMap(({ outcome, text: said }) => (outcome === 'ok' ? [] : [`${outcome}: ${said}`]));
 }
 

@@ -5,7 +5,8 @@ import { gzipSync } from 'node:zlib';
 import { afterAll, describe, expect, it } from 'vitest';
 import { recordedCeremony } from '../../../../src/ceremony/record/audit/recorded.ts';
 import { type AuditOptions, type AuditResult, verifyAudit } from '../../../../src/ceremony/record/audit/verify.ts';
-import type { AuditEntry } from '../../../../src/vault/audit-entry.ts';
+import { openLog } from '../../../../src/vault/audit/read.ts';
+import type { AuditEntry } from '../../../../src/vault/audit/entry.ts';
 import { call, hmac, idle, loggedToken, recordOf, rootToken, text } from './samples.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'quorate-logs-'));
@@ -28,7 +29,7 @@ async function compare(
   options: Partial<AuditOptions> = {},
 ): Promise<AuditResult & { readonly wrong: readonly string[] }> {
   const others = (): Promise<[]> => Promise.resolve([]);
-  const result = await verifyAudit({ lines: record, files: logs.map(write), others, ...options });
+  const result = await verifyAudit({ lines: record, logs: logs.map(write).map(openLog), others, ...options });
   const wrong = result.findings.flatMap(({ outcome, text: said }) =>
     outcome === 'fail' || outcome === 'unchecked' ? [`${outcome}: ${said}`] : [],
   );
@@ -42,13 +43,13 @@ describe('a record and the audit logs', () => {
     expect(audit.calls.map(({ state }) => state)).toEqual(['found', 'found']);
   });
 
-  it('agree in rotated and compressed logs, behind what syslog writes, and when the last line is not whole', async () => {
+  it('agree in rotated and compressed logs, behind what syslog writes', async () => {
     const lines = around(...loggedToken(1, 'n1'))
       .trimEnd()
       .split('\n');
     const older = gzipSync(`${lines.slice(0, 3).join('\n')}\n`);
     const newer = lines.slice(3).map((line) => `<13>Jan 12 10:00:01 vault-1 vault[4]: ${line}`);
-    const { wrong } = await compare([`${newer.join('\n')}\n{"time":"2027-01-`, older]);
+    const { wrong } = await compare([`${newer.join('\n')}\n`, older]);
     expect(wrong).toEqual([]);
   });
 
@@ -119,8 +120,12 @@ describe('a record and the audit logs', () => {
     expect(gap.wrong.join()).toContain('is a file missing?');
     const packed = gzipSync(around(...token));
     expect((await compare([packed.subarray(0, packed.length - 20)])).wrong.join()).toContain('its end is missing');
+    expect((await compare([`${around(...token)}{"time":"20`])).wrong).toEqual([
+      expect.stringMatching(/^unchecked: .* 1 line cannot be read$/),
+    ]);
     expect((await compare([around(...token), 'hello\n'])).wrong).toEqual([
       expect.stringMatching(/^unchecked: .* has no entry of an audit device$/),
+      expect.stringMatching(/^unchecked: .* 1 line cannot be read$/),
     ]);
     const broken = `${around(...token)}{"path":"sys/rotate/root/init"\n${text(idle(700))}`;
     expect((await compare([broken])).wrong).toEqual([expect.stringContaining('1 line cannot be read')]);

@@ -5,10 +5,10 @@ import {
   isHandedOn,
   isLogin,
   isRefused,
-  parseEntry,
+  isEntry,
   whoIs,
-} from '../../src/vault/audit-entry.ts';
-import { sampled } from '../watch/samples.ts';
+} from '../../../src/vault/audit/entry.ts';
+import { sampled } from '../../watch/samples.ts';
 
 const answerTo = (what: string): AuditEntry => sampled(what).findLast(({ type }) => type === 'response')!;
 
@@ -49,12 +49,9 @@ describe('an entry of an audit log', () => {
   });
 
   it('is nothing else', () => {
-    const lines = ['', 'null', '[]', '{}', '{"type":"request"}', '{"type":"response","time":"", "request":{"path":1}}'];
-    expect(lines.map((line) => parseEntry(Buffer.from(line)))).toEqual(lines.map(() => undefined));
-    const entry = answerTo('login');
-    const text = JSON.stringify(entry);
-    expect(parseEntry(Buffer.from(text.slice(0, -1)))).toBeUndefined();
-    expect(parseEntry(Buffer.from(text.replace('"127.0.0.6"', '6')))).toBeUndefined();
-    expect(parseEntry(Buffer.from(`${text}\r\n`))).toEqual(entry);
+    const others = [null, [], {}, { type: 'request' }, { type: 'response', time: '', request: { path: 1 } }];
+    expect(others.filter(isEntry)).toEqual([]);
+    const text = JSON.stringify(answerTo('login'));
+    expect([text, text.replace('"127.0.0.6"', '6')].map((one) => isEntry(JSON.parse(one)))).toEqual([true, false]);
   });
 });

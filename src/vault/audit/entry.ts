@@ -1,4 +1,5 @@
-import { isRecord } from './fields.ts';
+import { defined } from '../../core/defined.ts';
+import { isRecord } from '../fields.ts';
 
 /** Who made a call, as the server knows them. A login has it in the response's entry only. */
 interface AuditAuth {
@@ -8,6 +9,8 @@ interface AuditAuth {
   readonly policies?: readonly string[] | null;
   readonly metadata?: Readonly<Record<string, unknown>> | null;
   readonly entity_id?: string;
+  /** Seconds. */
+  readonly token_ttl?: unknown;
 }
 
 interface AuditRequest {
@@ -17,7 +20,10 @@ interface AuditRequest {
   readonly operation: string;
   readonly path: string;
   readonly remote_address?: string;
+  /** Present if the token of the request exists, even if the server refused it. Batch tokens have no accessor. */
+  readonly client_token_accessor?: string;
   readonly mount_type?: string;
+  /** Includes the namespace, which `path` does not. */
   readonly mount_point?: string;
   readonly namespace?: { readonly path?: string } | null;
   /** Text in it is an HMAC, but where the mount says otherwise; numbers and booleans are as they were sent. */
@@ -35,25 +41,18 @@ export interface AuditEntry {
   readonly time: string;
   readonly auth?: AuditAuth | null;
   readonly request: AuditRequest;
-  readonly response?: { readonly data?: Readonly<Record<string, unknown>> | null } | null;
+  readonly response?: {
+    readonly data?: Readonly<Record<string, unknown>> | null;
+    /** The token that was issued. */
+    readonly auth?: AuditAuth | null;
+  } | null;
   readonly error?: string;
   /** Not from the server: added by `quorate watch` to a share in a Vault 2 log (`OperationTracker`). */
   readonly operationStart?: readonly string[];
 }
 
-/** One line of a log, with or without its line feed; undefined where it is no entry of an audit device. */
-export function parseEntry(line: Buffer): AuditEntry | undefined {
-  let entry: unknown;
-  try {
-    entry = JSON.parse(line.toString());
-  } catch {
-    return undefined;
-  }
-  return isEntry(entry) ? entry : undefined;
-}
-
 /** By hand, as a schema takes half as long again as the parser does, and logs have many million lines. */
-function isEntry(entry: unknown): entry is AuditEntry {
+export function isEntry(entry: unknown): entry is AuditEntry {
   if (!isRecord(entry) || (entry['type'] !== 'request' && entry['type'] !== 'response')) return false;
   const { time, auth, request, response, error, operationStart } = entry;
   return (
@@ -61,17 +60,13 @@ function isEntry(entry: unknown): entry is AuditEntry {
     isRecord(request) &&
     typeof request['operation'] === 'string' &&
     typeof request['path'] === 'string' &&
-    areTexts(request, ['id', 'remote_address', 'mount_type', 'mount_point']) &&
+    areTexts(request, ['id', 'remote_address', 'client_token_accessor', 'mount_type', 'mount_point']) &&
     isOptional(request['data']) &&
     isOptional(request['namespace']) &&
     (request['namespace'] == null || areTexts(request['namespace'], ['path'])) &&
     isOptional(response) &&
-    (response == null || isOptional(response['data'])) &&
-    isOptional(auth) &&
-    (auth == null ||
-      (areTexts(auth, ['accessor', 'display_name', 'entity_id']) &&
-        isOptional(auth['metadata']) &&
-        (auth['policies'] == null || isListOfTexts(auth['policies'])))) &&
+    (response == null || (isOptional(response['data']) && isAuth(response['auth']))) &&
+    isAuth(auth) &&
     (error === undefined || typeof error === 'string') &&
     (operationStart === undefined || isListOfTexts(operationStart))
   );
@@ -81,6 +76,13 @@ type Fields = Readonly<Record<string, unknown>>;
 
 const isOptional = (value: unknown): value is Fields | null | undefined => value == null || isRecord(value);
 
+const isAuth = (auth: unknown): boolean =>
+  auth == null ||
+  (isRecord(auth) &&
+    areTexts(auth, ['accessor', 'display_name', 'entity_id']) &&
+    isOptional(auth['metadata']) &&
+    (auth['policies'] == null || isListOfTexts(auth['policies'])));
+
 const areTexts = (fields: Fields, names: readonly string[]): boolean =>
   names.every((name) => fields[name] === undefined || typeof fields[name] === 'string');
 
@@ -88,14 +90,14 @@ const isListOfTexts = (value: unknown): boolean =>
   Array.isArray(value) && value.every((one) => typeof one === 'string');
 
 /**
- * Whether a standby logged a write as failed that it handed on to the leader, whose own log says how it went (observed on
- * OpenBao 2.7). What clients sent is in quotes, if at all.
+ * Whether an OpenBao standby logged a request as failed that it then forwarded to the active node, whose log has the
+ * result. A login fails there as an invalid request, after its credentials were accepted. Client input is in quotes.
  */
-export function isHandedOn({ error }: AuditEntry): boolean {
-  return (
-    error !== undefined &&
-    /^[^"]*(?:readonly storage|forward to the active node|failed to revoke (?:token|entry))/.test(error)
-  );
+export function isHandedOn(entry: AuditEntry): boolean {
+  const { error } = entry;
+  if (error === undefined) return false;
+  if (error === 'invalid request') return isLogin(entry);
+  return /^[^"]*(?:readonly storage|forward to the active node|failed to revoke (?:token|entry))/.test(error);
 }
 
 /** Whether the server refused the call. A wrong secret id of AppRole has no `error`, but an error in the response. */
@@ -103,9 +105,19 @@ export function isRefused({ error, response }: AuditEntry): boolean {
   return (error !== undefined && error !== '') || response?.data?.['error'] !== undefined;
 }
 
-/** Whether somebody logged in, or tried to. */
-export function isLogin({ request }: AuditEntry): boolean {
-  return /^auth\/.+\/login(?:\/|$)/.test(request.path) && request.operation !== 'read' && request.operation !== 'help';
+/** Returns the path of a request within its mount. Old servers log no mount point; their mounts count as one segment. */
+export function pathInMount({ request: { path, mount_point: mount, namespace } }: AuditEntry): string {
+  const relative = mount?.slice(namespace?.path?.length ?? 0) ?? '';
+  if (relative !== '' && path.startsWith(relative)) return path.slice(relative.length);
+  if (mount !== undefined && path.startsWith(mount)) return path.slice(mount.length);
+  return path.replace(/^(?:auth\/)?[^/]*\/?/, '');
+}
+
+/** Whether a request is a login attempt. A role or a user that is named `login` is not one. */
+export function isLogin(entry: AuditEntry): boolean {
+  const { path, operation, mount_point: mount } = entry.request;
+  if (!path.startsWith('auth/') || operation === 'read' || operation === 'help') return false;
+  return mount === undefined ? /\/login(?:\/|$)/.test(path) : /^(?:cel\/)?login(?:\/|$)/.test(pathInMount(entry));
 }
 
 /** What somebody is known by across logins; undefined where nobody was logged in. */
@@ -129,4 +141,46 @@ export function whoIs(entry: AuditEntry): string | undefined {
   if (name === '') return undefined;
   const role = roleOf(entry);
   return role === undefined ? name : `${name} (${role})`;
+}
+
+/** The fields that identify an operation, its result or a role. None of them is a credential. */
+const PUBLIC_FIELDS = new Set([
+  'nonce',
+  'verification_nonce',
+  'verification_required',
+  'complete',
+  'sealed',
+  'accessor',
+  'no_parent',
+  'period',
+  'error',
+  'errors',
+  'role',
+  'role_name',
+  'cert_name',
+]);
+
+/** Returns a copy of an entry that is safe to store: a device with `log_raw` writes tokens and secrets in plaintext. */
+export function redactEntry({ type, time, auth, request, response, error, operationStart }: AuditEntry): AuditEntry {
+  const redact = (data: Fields | null | undefined): Fields =>
+    Object.fromEntries(
+      Object.entries(data ?? {}).filter(
+        ([name, value]) => PUBLIC_FIELDS.has(name) || (typeof value === 'string' && value.startsWith('hmac-')),
+      ),
+    );
+  const { id, operation, path, remote_address, mount_type, mount_point, namespace } = request;
+  const { accessor, display_name, policies, entity_id, metadata } = auth ?? {};
+  return {
+    type,
+    time,
+    auth: { ...defined({ accessor, display_name, policies, entity_id }), metadata: redact(metadata) },
+    request: {
+      operation,
+      path,
+      ...defined({ id, remote_address, mount_type, mount_point, namespace }),
+      data: redact(request.data),
+    },
+    response: { data: redact(response?.data) },
+    ...defined({ error, operationStart }),
+  };
 }

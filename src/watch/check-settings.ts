@@ -1,0 +1,61 @@
+import type { OwnRule, WatchConfig, WatchException } from '../config/watch.ts';
+
+/** The built-in rules whose alerts are about one request, and so have a path, an operation and a result. */
+const REQUEST_RULES = [
+  ...['root-token', 'quorum-operation', 'privileged-path', 'key-material', 'configuration', 'foreign-share'],
+  ...['several-shares', 'new-network', 'outside-network', 'guessing'],
+];
+export const BUILT_IN_RULES: readonly string[] = [
+  ...REQUEST_RULES,
+  ...['spike', 'expiring-key', 'sealed', 'unsealed', 'unreachable', 'no-leader'],
+  ...['audit-log-missing', 'audit-silent', 'audit-gap'],
+];
+
+const NEVER_LOGGED: readonly (readonly [path: RegExp, reason: string])[] = [
+  [/^(?:https?:\/\/[^/]+)?\/?v1\//, 'audit logs have no address and no v1/ in a path'],
+  [/\?/, 'audit logs have no query in a path'],
+  [/\/\//, 'the path has an empty segment'],
+  [/\{\{/, 'templates are not expanded here; use +'],
+  [/^\/?sys\/(?:health|seal-status|leader|init|unseal)$/, 'the servers do not audit this path'],
+];
+
+function findPathProblem(path: string, operations: readonly string[] | undefined): string | undefined {
+  const isListOnly = operations?.every((one) => one === 'list') ?? false;
+  if (isListOnly && !/[/*]$/.test(path)) return 'the path of a list request ends with a slash';
+  return NEVER_LOGGED.find(([pattern]) => pattern.test(path))?.[1];
+}
+
+const findPathProblems = (paths: readonly string[] = [], operations?: readonly string[]): string[] =>
+  paths.flatMap((path) => {
+    const problem = findPathProblem(path, operations);
+    return problem === undefined ? [] : [`can never match ${path}: ${problem}`];
+  });
+
+/** Describes the paths in users' rules that no request can match. These are warnings, because such files were accepted. */
+export const findDeadRules = (rules: readonly OwnRule[]): string[] =>
+  rules.flatMap(({ name, paths, operations }) =>
+    findPathProblems(paths, operations).map((problem) => `the rule ${name} ${problem}`),
+  );
+
+/** Describes the exceptions that cannot match an alert. */
+export function findDeadExceptions({ exceptions, rules }: Pick<WatchConfig, 'exceptions' | 'rules'>): string[] {
+  const own = rules.map(({ name }) => name);
+  return exceptions.flatMap((exception, index) =>
+    findExceptionProblems(exception, own).map((problem) => `exception ${index + 1} (${exception.reason}) ${problem}`),
+  );
+}
+
+function findExceptionProblems(exception: WatchException, own: readonly string[]): string[] {
+  const { rules, path, operation, refused, since, until } = exception;
+  const known = [...BUILT_IN_RULES, ...own];
+  const hasRequestField = [path, operation, refused].some((field) => field !== undefined);
+  const ruleProblems = rules.flatMap((rule) => {
+    if (!known.includes(rule)) return [`names the unknown rule ${rule}. The rules are: ${known.join(', ')}`];
+    const hasRequest = REQUEST_RULES.includes(rule) || own.includes(rule);
+    return hasRequestField && !hasRequest
+      ? [`can never match ${rule}: its alerts have no path, operation or result`]
+      : [];
+  });
+  const isEmpty = since !== undefined && Date.parse(since) >= Date.parse(until);
+  return [...ruleProblems, ...findPathProblems(path, operation), ...(isEmpty ? ['ends before it starts'] : [])];
+}

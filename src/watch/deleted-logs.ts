@@ -1,0 +1,35 @@
+import { lstatSync, readdirSync, readlinkSync, realpathSync } from 'node:fs';
+import { basename, dirname, join } from 'node:path';
+
+const DELETED = ' (deleted)';
+const OPEN_FOR_WRITING = 0o200;
+
+/**
+ * Finds deleted files that a process still has open for writing, and that were one of these logs or a rotation of it.
+ * Returns a path in `/proc` by log. Sees only the processes that this user may inspect, and none without `/proc`.
+ */
+export function findDeletedLogs(logs: readonly string[]): ReadonlyMap<string, string> {
+  const prefixes = logs.map(
+    (log) => [log, join(attempt(() => realpathSync(dirname(log))) ?? '', basename(log))] as const,
+  );
+  const found = new Map<string, string>();
+  const pids = attempt(() => readdirSync('/proc'))?.filter((name) => /^\d+$/.test(name)) ?? [];
+  for (const folder of pids.map((pid) => `/proc/${pid}/fd`)) {
+    for (const link of attempt(() => readdirSync(folder))?.map((name) => join(folder, name)) ?? []) {
+      const target = attempt(() => readlinkSync(link)) ?? '';
+      const [log] = target.endsWith(DELETED) ? (prefixes.find(([, prefix]) => target.startsWith(prefix)) ?? []) : [];
+      if (log === undefined) continue;
+      if (((attempt(() => lstatSync(link).mode) ?? 0) & OPEN_FOR_WRITING) !== 0) found.set(log, link);
+    }
+  }
+  return found;
+}
+
+/** Processes and their descriptors disappear during the search, and most belong to other users. */
+function attempt<T>(read: () => T): T | undefined {
+  try {
+    return read();
+  } catch {
+    return undefined;
+  }
+}

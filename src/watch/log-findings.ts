@@ -1,0 +1,42 @@
+import { UNREADABLE_LOG_HINT } from '../vault/audit/read.ts';
+import type { Finding } from './finding.ts';
+import type { Advice } from './rule.ts';
+
+/* Findings about a log itself. */
+
+export const LOG_MISSING: Advice = {
+  rule: 'audit-log-missing',
+  severity: 'critical',
+  why: "The server's requests are not reaching a log that can be read.",
+  next: 'Send SIGHUP to the server, so that it reopens the file, and find out who removed it. For a Vault standby that was never active, create the file empty.',
+};
+const GAP: Advice = {
+  rule: 'audit-gap',
+  severity: 'critical',
+  why: 'The requests in these lines were not evaluated, and an attacker who hides an action starts with the log.',
+  next: 'Find out who changed or removed the file. Other copies, on the log host or in a backup, may have the lines.',
+  quiet: 3600,
+};
+
+export function missingLogFinding(log: string, state: 'missing' | 'deleted' | 'ended', at: number): Finding {
+  const finding = { ...LOG_MISSING, subject: log, at };
+  if (state === 'missing') return { ...finding, what: `there is no ${log}` };
+  if (state === 'deleted') return { ...finding, what: `${log} was deleted; the server may write on into it` };
+  const next = 'Start the pipe again, and check the time in between with quorate watch --once.';
+  return { ...finding, what: `${log} has ended`, next };
+}
+
+export const lostLinesFinding = (log: string, at: number): Finding => ({
+  ...GAP,
+  subject: log,
+  what: `lines of ${log} are gone that were not read yet`,
+  at,
+});
+
+export const unreadableLinesFinding = (log: string, count: number, at: number): Finding => ({
+  ...GAP,
+  subject: `${log} damaged`,
+  what: `${log} has damaged lines: ${count}`,
+  next: `${UNREADABLE_LOG_HINT} Otherwise find out who changed the file. quorate watch --once names the first such line.`,
+  at,
+});

@@ -1,0 +1,62 @@
+import * as v from 'valibot';
+import { type AuditEntry, pathInMount } from '../../vault/audit/entry.ts';
+import { isRecord } from '../../vault/fields.ts';
+import { Bounded } from '../bounded.ts';
+import { fullPath, type Rule } from '../rule.ts';
+
+/** A node's envelopes, and the parts of large ones, in a KV engine of version 2. */
+const SHARE_PATH = /^(?:data|subkeys|metadata|delete|undelete|destroy)\/([a-z0-9-]+)\/(?:envelopes|(parts)\/[^/]+)$/;
+const MAX_STORES = 5000;
+
+export interface ShareRequest {
+  readonly wallet: string;
+  /** The mount with its namespace, which belongs to one node. */
+  readonly store: string;
+}
+
+export const hasNodePolicy = ({ auth }: AuditEntry, wallet: string): boolean =>
+  auth?.policies?.some((one) => one.startsWith(`quorate-shares-${wallet}-`) && !one.endsWith('-operator')) ?? false;
+
+/** Distinguishes the key shares of wallets from other KV secrets that are named `envelopes`. */
+export class SharePaths implements Rule {
+  readonly #wallets: readonly string[];
+  /** Whether a store holds shares, by store and wallet, as far as entries have shown it. */
+  readonly #holdsShares = new Bounded(MAX_STORES, v.boolean());
+  readonly save = this.#holdsShares.memory.save;
+  readonly restore = this.#holdsShares.memory.restore;
+
+  /** @param wallets the wallets in `quorate.yaml`. */
+  constructor(wallets: readonly string[] = []) {
+    this.#wallets = wallets;
+  }
+
+  /** It reports nothing. It is a rule so that its memory is saved. */
+  see(): void {
+    // `find` learns from the entries.
+  }
+
+  /** Returns the share that a request is for. Without any evidence, and without known wallets, the path alone decides. */
+  find(entry: AuditEntry): ShareRequest | undefined {
+    const { path, mount_type: type = 'kv' } = entry.request;
+    if (type !== 'kv' || !(path.endsWith('/envelopes') || path.includes('/parts/'))) return undefined;
+    const relative = pathInMount(entry);
+    const [, wallet, parts] = SHARE_PATH.exec(relative) ?? [];
+    if (wallet === undefined) return undefined;
+    const store = fullPath(entry).slice(0, -relative.length);
+    const key = `${store} ${wallet}`;
+    const evidence = hasNodePolicy(entry, wallet) || (parts === undefined ? hasEnvelopes(entry) : undefined);
+    // Once a store is known to hold shares, overwriting them does not change that.
+    if (evidence !== undefined && this.#holdsShares.peek(key) !== true) this.#holdsShares.set(key, evidence);
+    const isLikely = parts === undefined && this.#wallets.length === 0;
+    const isShare = this.#wallets.includes(wallet) || (this.#holdsShares.peek(key) ?? isLikely);
+    return isShare ? { wallet, store } : undefined;
+  }
+}
+
+/** The names of fields are logged in plaintext. Undefined if the entry does not show the secret. */
+function hasEnvelopes({ request, response }: AuditEntry): boolean | undefined {
+  const secret = response?.data?.['data'] ?? request.data?.['data'];
+  if (!isRecord(secret)) return undefined;
+  const { envelopes } = secret;
+  return Array.isArray(envelopes) && envelopes.every((one) => isRecord(one) && 'signature' in one);
+}

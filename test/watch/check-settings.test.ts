@@ -1,0 +1,55 @@
+import { describe, expect, it } from 'vitest';
+import type { OwnRule, WatchException } from '../../src/config/watch.ts';
+import { findDeadExceptions, findDeadRules } from '../../src/watch/check-settings.ts';
+
+const rule = (more: Partial<OwnRule>): OwnRule => ({
+  name: 'payroll',
+  severity: 'info',
+  paths: [],
+  why: 'w',
+  next: 'n',
+  ...more,
+});
+
+describe('a rule of quorate.yaml', () => {
+  it.each<Partial<OwnRule>>([
+    { paths: ['v1/kv/data/a'] },
+    { paths: ['https://vault.example:8200/v1/kv/*'] },
+    { paths: ['kv/data/a?version=1'] },
+    { paths: ['kv//data/a'] },
+    { paths: ['kv/data/{{identity.entity.id}}'] },
+    { paths: ['sys/unseal'] },
+    { paths: ['kv/metadata/payroll'], operations: ['list'] },
+  ])('is reported with %j', (settings) => {
+    expect(findDeadRules([rule(settings)])).toEqual([expect.stringContaining('payroll can never match')]);
+  });
+
+  it('is accepted with paths that logs have', () => {
+    const rules = [
+      rule({ paths: ['/kv/data/+/a', 'sys/*'] }),
+      rule({ paths: ['kv/metadata/a/'], operations: ['list'] }),
+    ];
+    expect(findDeadRules(rules)).toEqual([]);
+  });
+});
+
+describe('an exception', () => {
+  const check = (more: Partial<WatchException>): string[] =>
+    findDeadExceptions({
+      rules: [rule({})],
+      exceptions: [{ rules: ['configuration', 'payroll'], reason: 'backup', until: '2027-01-01', ...more }],
+    });
+
+  it.each<[Partial<WatchException>, string]>([
+    [{ rules: ['configurations'] }, 'unknown rule configurations'],
+    [{ rules: ['sealed'], path: ['sys/seal'] }, 'can never match sealed'],
+    [{ path: ['v1/sys/mounts/*'] }, 'can never match v1/'],
+    [{ since: '2027-01-02' }, 'ends before it starts'],
+  ])('is reported with %j', (settings, problem) => {
+    expect(check(settings)).toEqual([expect.stringContaining(problem)]);
+  });
+
+  it('is accepted for built-in rules and those of the file', () => {
+    expect(check({ path: ['sys/mounts/*'], refused: false })).toEqual([]);
+  });
+});
