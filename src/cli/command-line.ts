@@ -2,6 +2,7 @@ import { CommanderError } from 'commander';
 import { defined } from '../core/defined.ts';
 import { type Command, COMMON_OPTIONS, type Entry, type Given } from './command.ts';
 import { programOf } from './command-line/program.ts';
+import { waitForSecretPipes } from './command-line/secret-pipes.ts';
 import { refuseSecretWords } from './command-line/secret-words.ts';
 import { createContext, type Streams } from './context.ts';
 import { version } from '../core/build.ts';
@@ -28,6 +29,7 @@ export async function runCommandLine(
   const others = end === -1 ? [] : argv.slice(end);
   const asksForHelp = own[0] === 'help' || own.some((word) => HELP.has(word));
   const words = asksForHelp ? own.filter((word, index) => !HELP.has(word) && (index > 0 || word !== 'help')) : argv;
+  if (!asksForHelp && streams.stderr.isTTY) await waitForSecretPipes(own);
 
   const path: string[] = [];
   let failure: number | undefined;

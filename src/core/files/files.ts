@@ -5,7 +5,6 @@ import {
   fstatSync,
   openSync,
   promises,
-  read,
   readSync,
   type Stats,
   statSync,
@@ -13,6 +12,7 @@ import {
 import type { FileHandle } from 'node:fs/promises';
 import { dirname, extname, relative, sep } from 'node:path';
 import { isQuorateError, QuorateError } from '../errors.ts';
+import { readDescriptor } from './descriptor.ts';
 import { fileError, isFileFault } from './file-faults.ts';
 import { Secret } from '../secret.ts';
 import { decodeExactly, decodeText, toUtf8, withoutLineEnds, wordIn } from '../text.ts';
@@ -149,7 +149,6 @@ interface SecretReading {
 }
 
 const SECRET_LIMIT = 64 << 10;
-const PIPE_POLL_INTERVAL_MS = 25;
 
 /** What `reading` gives, or undefined where its file does not exist. */
 export async function ifThere<T>(reading: Promise<T>): Promise<T | undefined> {
@@ -215,22 +214,15 @@ export async function readSecretDescriptor(
       hint: 'Give it by a pipe, or from a file that only you can read.',
     });
   }
-  const readInto = process.getBuiltinModule('node:util').promisify(read);
   // Not a stream: those shrink what they have read to its size, and leave the larger copy in memory.
   const buffer = Buffer.allocUnsafeSlow(limit + 1);
   let bytes: Uint8Array | undefined;
   try {
     let length = 0;
     while (length < buffer.length) {
-      try {
-        const { bytesRead } = await readInto(descriptor, buffer, length, buffer.length - length, null);
-        if (bytesRead === 0) break;
-        length += bytesRead;
-      } catch (error) {
-        // Node makes standard input non-blocking once it is accessed, and the writer may be waiting for a passphrase.
-        if ((error as NodeJS.ErrnoException).code !== 'EAGAIN') throw error;
-        await process.getBuiltinModule('node:timers/promises').setTimeout(PIPE_POLL_INTERVAL_MS);
-      }
+      const bytesRead = await readDescriptor(descriptor, buffer, length);
+      if (bytesRead === 0) break;
+      length += bytesRead;
     }
     bytes = takeFrom(buffer, length, name, limit);
     return secretIn(bytes, name, form);

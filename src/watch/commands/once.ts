@@ -3,13 +3,7 @@ import { parseDuration } from '../../core/duration.ts';
 import { EXIT, type Exit, QuorateError } from '../../core/errors.ts';
 import { counted } from '../../core/layout.ts';
 import type { TimedEntry } from '../../vault/audit/parser.ts';
-import {
-  describeGaps,
-  type LogSummary,
-  openNamedLogs,
-  readLogs,
-  UNREADABLE_LOG_HINT,
-} from '../../vault/audit/read.ts';
+import { describeGaps, type LogSummary, openNamedLogs, readLogs, UNREADABLE_LOG_HINT } from '../../vault/audit/read.ts';
 import { alertJson, alertLines } from '../alert-text.ts';
 import { openCeremonies } from '../ceremonies.ts';
 import { findDeletedLogs } from '../deleted-logs.ts';

@@ -99,7 +99,9 @@ export const command = defineCommand({
     const keys = hasLogin && cluster !== undefined ? new ExpiringKeys(keysOf(context, cluster)) : undefined;
     const alertmanager = await linkAlertmanager(settings, context);
     const stateFile = await stateFileOf(context, values.state);
-    const logs = openNamedLogs(files, context).map(({ name: log, stream }) => (log === STANDARD_INPUT ? { log, stream } : { log }));
+    const logs = openNamedLogs(files, context).map(({ name: log, stream }) =>
+      log === STANDARD_INPUT ? { log, stream } : { log },
+    );
     const watched = [...logs.map(({ log }) => log), ...peers.map(({ name }) => name)];
     output.say(`Watching ${watched.join(', ')}`);
     if (keys === undefined) output.say('Not watching for API keys that expire: that takes a login, watch: auth');

@@ -111,10 +111,10 @@ export async function follow({
     if (isEnded) {
       watcher.finish();
       // Findings that wait for a ceremony's record, and alerts that wait for the Alertmanager, still have to go out.
-      for (const end = Date.now() + FLUSH_MS; Date.now() < end; ) {
-runBeside(Date.now());
-await pause(PACE);
-}
+      for (const end = Date.now() + FLUSH_MS; Date.now() < end;) {
+        runBeside(Date.now());
+        await pause(PACE);
+      }
     }
     await save();
     return isEnded ? 'ended' : 'stopped';

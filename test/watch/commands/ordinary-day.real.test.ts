@@ -28,7 +28,8 @@ beforeAll(async () => {
   for (const type of ['transit', 'pki', 'ssh', 'totp']) await post(`sys/mounts/${type}`, { type });
   for (const type of ['userpass', 'approle', 'jwt']) await post(`sys/auth/${type}`, { type });
   // The slips of a day happen within seconds here, and would add up to a lockout.
-  for (const type of ['userpass', 'approle']) await post(`sys/auth/${type}/tune`, { user_lockout_config: { lockout_disable: true } });
+  for (const type of ['userpass', 'approle'])
+    await post(`sys/auth/${type}/tune`, { user_lockout_config: { lockout_disable: true } });
   await post('sys/mounts/old', { type: 'kv' });
   await addUser(shared(), 'ada', POLICY);
   await post('auth/approle/role/job', { token_policies: 'ada' });

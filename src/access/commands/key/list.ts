@@ -39,11 +39,9 @@ export const command = defineCommand({
     if (!/^[0-9]{1,4}$/.test(values.days ?? '0')) throw new QuorateError('usage', '--days takes a number of days');
     for (const name of names) roleAt(name, values.mount);
     const files = openNamedLogs(values['audit-log'] ?? [], context);
-    const logins = await context.output.progress(
-      'reading the audit logs',
-      () => readKeyLogins(files, context.signal),
-      { terminalOnly: true },
-    );
+    const logins = await context.output.progress('reading the audit logs', () => readKeyLogins(files, context.signal), {
+      terminalOnly: true,
+    });
     const { session } = await logIn(context, values, { unchecked: true });
     const roles: RoleKeys[] = [];
     for (const name of names) roles.push(await openKeys(session, name, values.mount));

@@ -1,0 +1,40 @@
+import { fstatSync, read } from 'node:fs';
+
+const PIPE_POLL_INTERVAL_MS = 25;
+
+/** The bytes that `waitForInput` has taken from each descriptor, until `readDescriptor` returns them. */
+const firstBytes = new Map<number, Buffer>();
+
+/** Reads into `buffer` from `offset` on, and waits for a slow writer. Returns the number of bytes, 0 at the end. */
+export async function readDescriptor(descriptor: number, buffer: Buffer, offset: number): Promise<number> {
+  const first = firstBytes.get(descriptor);
+  if (first !== undefined) {
+    firstBytes.delete(descriptor);
+    const length = first.copy(buffer, offset);
+    first.fill(0);
+    return length;
+  }
+  const readInto = process.getBuiltinModule('node:util').promisify(read);
+  for (;;) {
+    try {
+      return (await readInto(descriptor, buffer, offset, buffer.length - offset, null)).bytesRead;
+    } catch (error) {
+      // Node makes standard input non-blocking once it is accessed, and the writer may be waiting for a passphrase.
+      if ((error as NodeJS.ErrnoException).code !== 'EAGAIN') throw error;
+      await process.getBuiltinModule('node:timers/promises').setTimeout(PIPE_POLL_INTERVAL_MS);
+    }
+  }
+}
+
+/** Waits until a pipe has input or has ended. Errors are left to the command that reads it. */
+export async function waitForInput(descriptor: number): Promise<void> {
+  try {
+    const stats = fstatSync(descriptor);
+    if (firstBytes.has(descriptor) || !(stats.isFIFO() || stats.isSocket())) return;
+    // Node cannot wait for a descriptor without reading from it.
+    const first = Buffer.alloc(1);
+    firstBytes.set(descriptor, first.subarray(0, await readDescriptor(descriptor, first, 0)));
+  } catch {
+    // The command reports a descriptor that cannot be read.
+  }
+}
