@@ -51,7 +51,8 @@ function describeLongLivedOrphan(entry: AuditEntry): string | undefined {
   if (token == null) return 'an orphan token';
   const policies = token.policies?.filter((policy) => policy !== 'default') ?? [];
   const ttl = typeof token.token_ttl === 'number' ? token.token_ttl : Infinity;
-  const isPeriodic = isSet(data?.['period']);
+  // The servers' CLIs send "0s" for both if neither is given, and the two HMACs are then equal.
+  const isPeriodic = isSet(data?.['period']) && data?.['period'] !== data?.['explicit_max_ttl'];
   if (policies.length === 0 || (ttl <= LONG_LIVED_SECONDS && !isPeriodic)) return undefined;
   const lifetime = ttl <= LONG_LIVED_SECONDS || ttl === Infinity ? 'without an end' : `for ${showDuration(ttl)}`;
   return `an orphan token ${lifetime}, with the policies ${policies.join(', ')}`;
