@@ -17,13 +17,16 @@ export function findDeletedLogs(logs: readonly string[]): ReadonlyMap<string, st
   for (const folder of pids.map((pid) => `/proc/${pid}/fd`)) {
     for (const link of attempt(() => readdirSync(folder))?.map((name) => join(folder, name)) ?? []) {
       const target = attempt(() => readlinkSync(link)) ?? '';
-      const [log] = target.endsWith(DELETED) ? (prefixes.find(([, prefix]) => target.startsWith(prefix)) ?? []) : [];
+      const [log] = target.endsWith(DELETED) ? (prefixes.find(([, prefix]) => isRotationOf(target, prefix)) ?? []) : [];
       if (log === undefined) continue;
       if (((attempt(() => lstatSync(link).mode) ?? 0) & OPEN_FOR_WRITING) !== 0) found.set(log, link);
     }
   }
   return found;
 }
+
+const isRotationOf = (target: string, log: string): boolean =>
+  target.startsWith(log) && /^[ ._-]/.test(target.slice(log.length));
 
 /** Processes and their descriptors disappear during the search, and most belong to other users. */
 function attempt<T>(read: () => T): T | undefined {

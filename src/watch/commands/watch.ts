@@ -17,6 +17,7 @@ import { findDeadExceptions, findDeadRules } from '../check-settings.ts';
 import { expectedBy } from '../exceptions.ts';
 import { ExpiringKeys } from '../expiring-keys.ts';
 import { follow } from '../follow/follow.ts';
+import { openPipe } from '../follow/log-stream.ts';
 import { Metrics } from '../metrics/metrics.ts';
 import { parseEndpoint, serveMetrics } from '../metrics/serve.ts';
 import { printable } from '../printable.ts';
@@ -99,9 +100,12 @@ export const command = defineCommand({
     const keys = hasLogin && cluster !== undefined ? new ExpiringKeys(keysOf(context, cluster)) : undefined;
     const alertmanager = await linkAlertmanager(settings, context);
     const stateFile = await stateFileOf(context, values.state);
-    const logs = openNamedLogs(files, context).map(({ name: log, stream }) =>
-      log === STANDARD_INPUT ? { log, stream } : { log },
-    );
+    const logs = openNamedLogs(files, context).map(({ name: log }) => {
+      const stream = log === STANDARD_INPUT ? context.stdin : openPipe(log);
+      // An open pipe would keep the process alive.
+      context.atEnd(() => stream?.destroy());
+      return { log, ...defined({ stream }) };
+    });
     const watched = [...logs.map(({ log }) => log), ...peers.map(({ name }) => name)];
     output.say(`Watching ${watched.join(', ')}`);
     if (keys === undefined) output.say('Not watching for API keys that expire: that takes a login, watch: auth');
@@ -144,11 +148,7 @@ export const command = defineCommand({
           metrics.tell(alert);
         },
       }),
-    ).finally(() => {
-      // An open pipe would keep the process alive.
-      if (files.includes('-')) context.stdin.destroy();
-      served?.close();
-    });
+    ).finally(() => served?.close());
     return end === 'ended' ? EXIT.unverified : EXIT.done;
   },
 });

@@ -240,7 +240,8 @@ export class LogFile {
     this.#segments = this.#segments.filter((segment) => {
       if (segment === last || segment.isWrittenAfterDeletion || now - segment.grew < FAREWELL) return true;
       closeSync(segment.descriptor);
-      this.#unreadable += segment.lines.takeUnreadable();
+      // Its last line will never be completed.
+      this.#unreadable += segment.lines.takeUnreadable() + Math.sign(segment.lines.pendingBytes);
       return false;
     });
   }

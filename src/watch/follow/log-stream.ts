@@ -1,3 +1,6 @@
+import { constants, openSync, statSync } from 'node:fs';
+import { Socket } from 'node:net';
+import type { Readable } from 'node:stream';
 import { setTimeout as pause } from 'node:timers/promises';
 import { CorruptArchiveError } from '../../core/files/decompress.ts';
 import { fileError } from '../../core/files/file-faults.ts';
@@ -6,6 +9,16 @@ import { decodeLog } from '../../vault/audit/read.ts';
 
 /** A pipe holds 64 KiB, so a busy writer needs a moment to refill it. */
 const REFILL_WAIT_MS = 20;
+
+/** Opens a named pipe, as from `<(kubectl logs -f POD)`, without blocking. Undefined for all other files. */
+export function openPipe(path: string): Readable | undefined {
+  try {
+    if (statSync(path, { throwIfNoEntry: false })?.isFIFO() !== true) return undefined;
+    return new Socket({ fd: openSync(path, constants.O_RDONLY | constants.O_NONBLOCK), writable: false });
+  } catch (error) {
+    throw fileError(path, error);
+  }
+}
 
 /** A log that arrives through a pipe, as from `kubectl logs -f`. It has no position to resume from. */
 export class LogStream {

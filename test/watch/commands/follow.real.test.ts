@@ -1,5 +1,14 @@
 import { execFileSync } from 'node:child_process';
-import { existsSync, readdirSync, readFileSync, readlinkSync, renameSync, unlinkSync, writeFileSync } from 'node:fs';
+import {
+  createWriteStream,
+  existsSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  renameSync,
+  unlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { callPeer, sharedCluster, temporaryFolder } from '../../support/cluster.ts';
@@ -153,12 +162,14 @@ describe('quorate watch', () => {
     await Promise.all([early.end('SIGTERM'), late.end('SIGTERM')]);
   });
 
-  it('follows standard input, and fails when it ends', async () => {
+  it('follows standard input and a named pipe, and fails when one ends', async () => {
     const live = shared();
     const log = live.cluster.peers[0]!.auditFile;
-    const start = async (): Promise<Running> =>
-      startQuorate(['watch', '--state', 'state.json', '-'], { cwd: await temporaryFolder(), input: null });
-    const [ending, stopped] = [await start(), await start()];
+    const cwd = await temporaryFolder();
+    execFileSync('mkfifo', [join(cwd, 'pipe')]);
+    const ending = startQuorate(['watch', '--state', 'one.json', '-'], { cwd, input: null });
+    const stopped = startQuorate(['watch', '--state', 'other.json', 'pipe', '-'], { cwd, input: null });
+    const pipe = createWriteStream(join(cwd, 'pipe'));
     const told = [toldBy(ending), toldBy(stopped)];
     const before = readFileSync(log).length;
     await callerOf(live)('DELETE', 'sys/audit/piped');
@@ -168,11 +179,12 @@ describe('quorate watch', () => {
       .toString()
       .split('\n')
       .find((line) => line.includes('piped'));
-    for (const { child } of [ending, stopped]) child.stdin?.write(`${WRAPPERS['CRI']!(request!)}\n`);
+    for (const input of [ending.child.stdin, pipe]) input?.write(`${WRAPPERS['CRI']!(request!)}\n`);
     await waitUntil('both report it', () => told.every((some) => some.some(({ rule }) => rule === 'configuration')));
     ending.child.stdin?.end();
     stopped.child.kill('SIGTERM');
     expect([(await ending.ended).status, (await stopped.ended).status]).toEqual([5, 0]);
+    pipe.destroy();
     expect(told.map((some) => some.some(({ rule }) => rule === 'audit-log-missing'))).toEqual([true, false]);
   });
 

@@ -58,7 +58,10 @@ describe(`actions of an administrator, in the audit log of ${SERVER}`, () => {
     ];
     const found = await foundIn(live, async () => {
       for (const [, method, path, body] of actions) await call(method, path, { token, body });
-      await call('POST', 'auth/token/create', { token, body: { no_parent: true, ttl: '1h', period: '0s', explicit_max_ttl: '0s' } });
+      await call('POST', 'auth/token/create', {
+        token,
+        body: { no_parent: true, ttl: '1h', period: '0s', explicit_max_ttl: '0s' },
+      });
       await call('POST', 'auth/token/create', { token, body: { no_parent: true, policies: ['default'] } });
     });
     expect(found.map(({ rule, labels = {}, path }) => [[rule, ...Object.values(labels)].join(' '), path])).toEqual(

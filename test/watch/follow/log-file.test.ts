@@ -162,6 +162,17 @@ describe('a followed log', () => {
     expect([log.state, log.takeLost()]).toEqual(['missing', true]);
   });
 
+  it('counts the unfinished last line of a rotated file as unreadable', async () => {
+    write();
+    appendFileSync(path, '{"time":"20');
+    await read();
+    renameSync(path, `${path}.1`);
+    write();
+    await read();
+    await log.next(120_000);
+    expect([seen, log.takeUnreadable()]).toEqual([all(), 1]);
+  });
+
   it('gives a line only once it is whole', async () => {
     write();
     const line = readFileSync(path);
