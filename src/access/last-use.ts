@@ -1,5 +1,12 @@
+import { counted } from '../core/layout.ts';
 import { isLogin, isRefused } from '../vault/audit/entry.ts';
-import { describeGaps, type LogInput, type LogSummary, readLogs } from '../vault/audit/read.ts';
+import {
+  describeGaps,
+  describeLogsWithoutEntries,
+  type LogInput,
+  type LogSummary,
+  readLogs,
+} from '../vault/audit/read.ts';
 import type { AccessKey } from './keys.ts';
 
 export interface Use {
@@ -18,13 +25,21 @@ export interface KeyLogins {
   readonly gaps: readonly string[];
 }
 
+const KEY_METHODS = new Set(['approle', 'cert']);
+
 /** @throws QuorateError as `readLogs`. */
 export async function readKeyLogins(inputs: readonly LogInput[], signal?: AbortSignal): Promise<KeyLogins> {
   const lastUses = new Map<string, Use>();
+  // Only the response to a login names the key.
+  const unanswered = new Set<string>();
   const logs = await readLogs(
     inputs,
     ({ entry, at }) => {
-      if (entry.type !== 'response' || !isLogin(entry) || isRefused(entry)) return;
+      if (!isLogin(entry)) return;
+      const { id: request = '', mount_type: method = '' } = entry.request;
+      if (entry.type === 'response') unanswered.delete(request);
+      else if (KEY_METHODS.has(method) && !isRefused(entry)) unanswered.add(request);
+      if (entry.type !== 'response' || isRefused(entry)) return;
       // A client certificate's id is its serial number.
       const id = entry.auth?.metadata?.['key'] ?? entry.auth?.metadata?.['serial_number'];
       if (typeof id !== 'string' || at <= (lastUses.get(id)?.at ?? 0)) return;
@@ -32,12 +47,11 @@ export async function readKeyLogins(inputs: readonly LogInput[], signal?: AbortS
     },
     signal,
   );
-  const isEmpty = logs.length > 0 && logs.every(({ from, isOfServer }) => from === undefined || isOfServer);
-  return {
-    lastUses,
-    logs,
-    gaps: [...logs.flatMap(describeGaps), ...(isEmpty ? ['the logs have no audit entry'] : [])],
-  };
+  const gaps = logs.flatMap(describeGaps);
+  if (logs.length > 0 && describeLogsWithoutEntries(logs).length === logs.length)
+    gaps.push('the logs have no audit entry');
+  if (unanswered.size > 0) gaps.push(`${counted(unanswered.size, 'login has', 'logins have')} no response in the logs`);
+  return { lastUses, logs, gaps };
 }
 
 /** Whether the logs show that a key was not used in their time. A key that another tool issued has no id to search for. */

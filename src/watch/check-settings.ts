@@ -16,12 +16,16 @@ const NEVER_LOGGED: readonly (readonly [path: RegExp, reason: string])[] = [
   [/\?/, 'audit logs have no query in a path'],
   [/\/\//, 'the path has an empty segment'],
   [/\{\{/, 'templates are not expanded here; use +'],
+  [/\{[^/]*,[^/]*\}/, 'braces are not expanded; list each path'],
+  [/\/data\/$/, 'a path is not a prefix; add *'],
   [/^\/?sys\/(?:health|seal-status|leader|init|unseal)$/, 'the servers do not audit this path'],
 ];
 
 function findPathProblem(path: string, operations: readonly string[] | undefined): string | undefined {
   const isListOnly = operations?.every((one) => one === 'list') ?? false;
   if (isListOnly && !/[/*]$/.test(path)) return 'the path of a list request ends with a slash';
+  if (isListOnly && /^[^/]+\/data\//.test(path)) return 'KV secrets are listed under metadata/';
+  if (path.endsWith('/') && operations?.includes('list') === false) return 'a path is not a prefix; add *';
   return NEVER_LOGGED.find(([pattern]) => pattern.test(path))?.[1];
 }
 

@@ -28,7 +28,8 @@ export function missingLogFinding(log: string, state: 'missing' | 'deleted' | 'e
 
 export const lostLinesFinding = (log: string, at: number): Finding => ({
   ...GAP,
-  subject: log,
+  // Each loss is a separate alert.
+  subject: `${log} ${at}`,
   what: `lines of ${log} are gone that were not read yet`,
   at,
 });

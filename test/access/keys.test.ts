@@ -45,7 +45,9 @@ describe('the last use of a key', () => {
   it('is known to be absent only if the logs were understood and would show the key', async () => {
     expect(isAbsentFromLogs(key('b2'), await read([first]))).toBe(true);
     expect(isAbsentFromLogs(key('b2', { id: undefined }), await read([first]))).toBe(false);
-    for (const logs of [[], [[]], [[first, first.slice(0, 90)]], [[first], ['garbage']]]) {
+    const request = { id: '2', operation: 'update', path: 'auth/approle/login', mount_type: 'approle' };
+    const unanswered = login('2026-12-02T00:00:00Z', '', { type: 'request', request });
+    for (const logs of [[], [[]], [[first, first.slice(0, 90)]], [[first], ['garbage']], [[first, unanswered]]]) {
       expect(isAbsentFromLogs(key('b2'), await read(...logs))).toBe(false);
     }
   });

@@ -19,6 +19,10 @@ describe('a rule of quorate.yaml', () => {
     { paths: ['kv//data/a'] },
     { paths: ['kv/data/{{identity.entity.id}}'] },
     { paths: ['sys/unseal'] },
+    { paths: ['kv/data/{a,b}'] },
+    { paths: ['kv/data/'] },
+    { paths: ['kv/data/a/'], operations: ['read'] },
+    { paths: ['kv/data/*'], operations: ['list'] },
     { paths: ['kv/metadata/payroll'], operations: ['list'] },
   ])('is reported with %j', (settings) => {
     expect(findDeadRules([rule(settings)])).toEqual([expect.stringContaining('payroll can never match')]);

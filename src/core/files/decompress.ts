@@ -1,6 +1,7 @@
 import { spawn, spawnSync } from 'node:child_process';
 import { readSync } from 'node:fs';
-import { pipeline, Readable } from 'node:stream';
+import { Readable } from 'node:stream';
+import { pipeline } from 'node:stream/promises';
 import { constants, createGunzip, gunzipSync } from 'node:zlib';
 import { QuorateError } from '../errors.ts';
 
@@ -58,21 +59,42 @@ export async function* decompress(source: AsyncIterable<Buffer>): AsyncGenerator
 }
 
 async function* gunzip(source: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+  const decoder = createGunzip({ chunkSize: CHUNK_BYTES });
+  let inputBytes = 0;
+  const counting = async function* (): AsyncGenerator<Buffer> {
+    for await (const chunk of source) {
+      inputBytes += chunk.length;
+      yield chunk;
+    }
+  };
+  const fed = pipeline(Readable.from(counting()), decoder).catch(() => undefined);
   try {
-    const decoder = createGunzip({ chunkSize: CHUNK_BYTES });
-    yield* pipeline(Readable.from(source), decoder, () => undefined) as AsyncIterable<Buffer>;
+    yield* decoder as AsyncIterable<Buffer>;
   } catch (error) {
     throw String((error as NodeJS.ErrnoException).code).startsWith('Z_') ? new CorruptArchiveError() : error;
   }
+  await fed;
+  // Node stops without an error at a zero byte behind an archive, whatever follows it.
+  if (decoder.bytesWritten < inputBytes) throw new CorruptArchiveError();
 }
 
 /** A decoder needs none of the caller's variables, and some of them are tokens. */
 const decoderEnvironment = (): NodeJS.ProcessEnv => ({ PATH: process.env['PATH'] });
 
 async function* runDecoder(program: Format, source: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
-  const child = spawn(program, ['-dc'], { env: decoderEnvironment(), stdio: ['pipe', 'pipe', 'ignore'] });
+  const child = spawn(program, ['-dc'], { env: decoderEnvironment(), stdio: 'pipe' });
   const ended = new Promise<Error | number | null>((resolve) => child.once('error', resolve).once('close', resolve));
-  pipeline(Readable.from(source), child.stdin, () => undefined);
+  pipeline(Readable.from(source), child.stdin).catch(() => undefined);
+  // bzip2 skips data behind an archive with a warning, and exits with 0.
+  const warned = new Promise<boolean>((resolve) => {
+    child.stderr
+      .on('data', () => {
+        resolve(true);
+      })
+      .on('close', () => {
+        resolve(false);
+      });
+  });
   try {
     yield* child.stdout as AsyncIterable<Buffer>;
     const result = await ended;
@@ -81,7 +103,7 @@ async function* runDecoder(program: Format, source: AsyncIterable<Buffer>): Asyn
         hint: `Install ${program}, or decompress the file first.`,
       });
     }
-    if (result !== 0) throw new CorruptArchiveError();
+    if (result !== 0 || (await warned)) throw new CorruptArchiveError();
   } finally {
     child.kill();
   }

@@ -22,8 +22,8 @@ export function unwrapCri(line: string): CollectedLine | undefined {
   return prefix === undefined ? undefined : { content: line.slice(prefix.length), isPartial: tag === 'P', stream };
 }
 
-/** The field that holds the line: Docker and Fluent Bit, journald, Vector and Filebeat, Loki, and Google Cloud Logging. */
-const CONTENT_FIELDS = ['log', 'MESSAGE', 'message', 'line', 'textPayload', 'jsonPayload'];
+/** The field that holds the line: Docker and Fluent Bit, journald, Vector and Filebeat, Loki, Google Cloud, rsyslog, Splunk. */
+const CONTENT_FIELDS = ['log', 'MESSAGE', 'message', 'line', 'textPayload', 'jsonPayload', 'msg', 'event'];
 const DOCKER_PART_BYTES = 16_384;
 /** Docker cuts inside a character, and writes a replacement character of three bytes for each remaining byte. */
 const DOCKER_PART_SLACK_BYTES = 12;

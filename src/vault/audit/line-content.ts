@@ -18,8 +18,10 @@ export type LineContent =
 
 /** Text that an entry has in any encoding that keeps words readable: escaped JSON, JSONx, CSV, logfmt. */
 const ENTRY_TRACE = /hmac-sha256|<json:|\btype\W{1,16}(?:request|response)\b|client_token|mount_type/;
-/** Signs of content that cannot be inspected: JSON that does not parse, binary data, or an encoded blob. */
-const OPAQUE = /\{\\*"|[\0-\x08\ufffd]|(?<![\w+/=-])[\w+/=-]{200}/;
+/** Signs of content that cannot be inspected: JSON that does not parse, or binary data. */
+const OPAQUE = /\{\\*"|[\0-\x08\ufffd]/;
+/** An encoding such as base64. */
+const BLOB = /(?<![\w+/=-])[\w+/=-]{200}/;
 /** Bounds the work for one line. A prefix has few objects, and a truncated entry in front is recognised by its start. */
 const MAX_PARSE_ATTEMPTS = 4;
 /** Servers write these fields first: OpenBao `time`, and Vault the first in alphabetical order. */
@@ -45,8 +47,10 @@ function classifyObject(object: Fields): LineContent | undefined {
   const line = unwrapJson(object);
   if (line === undefined) return undefined;
   // A shipper that has parsed an entry into fields of its own may have left any text in the usual field.
+  const { content } = line;
   const isElsewhere =
-    typeof line.content === 'string' && !ENTRY_TRACE.test(line.content) && ENTRY_TRACE.test(JSON.stringify(object));
+    !ENTRY_TRACE.test(typeof content === 'string' ? content : JSON.stringify(content)) &&
+    ENTRY_TRACE.test(JSON.stringify(object));
   return isElsewhere ? UNREADABLE : { kind: 'collected', line };
 }
 
@@ -84,7 +88,7 @@ function classifyText(line: string): LineContent {
 }
 
 const classifyOther = (text: string, hasPrefix: boolean): LineContent =>
-  ENTRY_TRACE.test(text) ? UNREADABLE : { kind: 'other', hasPrefix };
+  ENTRY_TRACE.test(text) || BLOB.test(text) ? UNREADABLE : { kind: 'other', hasPrefix };
 
 function parseObject(text: string): Fields | undefined {
   try {

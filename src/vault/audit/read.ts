@@ -110,8 +110,12 @@ export function describeGaps({ name, unreadable, firstUnreadable, isTruncated }:
   ];
 }
 
+/** Names the logs without any audit entry. That is normal for a Vault standby, and otherwise means a wrong file. */
+export const describeLogsWithoutEntries = (logs: readonly LogSummary[]): string[] =>
+  logs.flatMap(({ name, from, isOfServer }) => (from === undefined || isOfServer ? [`No audit entry in ${name}`] : []));
+
 export const UNREADABLE_LOG_HINT =
-  'Use the audit format json, and check that no collector truncates or drops lines (journalctl needs --all).';
+  'Each entry must be whole, in the format json, on one line: see docs/watch.md#log-formats. Check that no collector truncates or drops lines.';
 
 /** The read position in one log. */
 class Cursor {

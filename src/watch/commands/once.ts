@@ -3,7 +3,14 @@ import { parseDuration } from '../../core/duration.ts';
 import { EXIT, type Exit, QuorateError } from '../../core/errors.ts';
 import { counted } from '../../core/layout.ts';
 import type { TimedEntry } from '../../vault/audit/parser.ts';
-import { describeGaps, type LogSummary, openNamedLogs, readLogs, UNREADABLE_LOG_HINT } from '../../vault/audit/read.ts';
+import {
+  describeGaps,
+  describeLogsWithoutEntries,
+  type LogSummary,
+  openNamedLogs,
+  readLogs,
+  UNREADABLE_LOG_HINT,
+} from '../../vault/audit/read.ts';
 import { alertJson, alertLines } from '../alert-text.ts';
 import { openCeremonies } from '../ceremonies.ts';
 import { findDeletedLogs } from '../deleted-logs.ts';
@@ -108,5 +115,6 @@ function show(
     ...alertLines(alerts, output.paint),
     `${counted(alerts.length, 'alert', 'alerts')} in ${counted(lines, 'line', 'lines')} of ${counted(logs.length, 'log', 'logs')}`,
     ...(total('evaluated') === lines ? [] : [`Lines: ${total('evaluated')} evaluated, ${others}`]),
+    ...describeLogsWithoutEntries(logs),
   ]);
 }

@@ -36,10 +36,6 @@ interface Segment {
   changed: number;
   /** When it last grew, in milliseconds of this machine. */
   grew: number;
-  /** Its size when it was first seen deleted. */
-  sizeAtDeletion: number | undefined;
-  /** Whether it has grown beyond that size, and no other file of the log has grown since. */
-  isWrittenAfterDeletion: boolean;
 }
 
 /** A compressed file that is read to its end once. */
@@ -71,9 +67,9 @@ export class LogFile {
     this.path = path;
     this.#newest = memory?.newest ?? now;
     if (memory !== undefined) this.#resume(memory);
-    else this.#segments = [open(path)].filter((one) => one !== undefined).map(atEnd);
+    else this.#segments = [...findUnreleased(path), path].flatMap((one) => open(one) ?? []).map(atEnd);
     const segment = deleted === undefined ? undefined : open(deleted);
-    if (segment !== undefined) this.#segments.unshift({ ...atEnd(segment), isWrittenAfterDeletion: true });
+    if (segment !== undefined) this.#segments.unshift(atEnd(segment));
   }
 
   /** The next entries, at most as many as a megabyte has; undefined when there is nothing more for now. */
@@ -104,10 +100,16 @@ export class LogFile {
 
   /** `missing`: there is no file at the path. `deleted`: the server writes into a deleted file, or may do so. */
   get state(): 'there' | 'missing' | 'deleted' {
-    const isDeleted = (segment: Segment | undefined): boolean =>
-      segment !== undefined && fstatSync(segment.descriptor).nlink === 0;
-    if (statOf(this.path) === undefined) return isDeleted(this.#segments.at(-1)) ? 'deleted' : 'missing';
-    return this.#segments.some((segment) => segment.isWrittenAfterDeletion) ? 'deleted' : 'there';
+    const current = statOf(this.path);
+    const last = this.#segments.at(-1);
+    if (current === undefined)
+      return last !== undefined && fstatSync(last.descriptor).nlink === 0 ? 'deleted' : 'missing';
+    const isWrittenWhileDeleted = ({ descriptor }: Segment): boolean => {
+      // Deleting a file changes only its ctime, and a write sets both times.
+      const { nlink, mtimeMs, ctimeMs } = fstatSync(descriptor);
+      return nlink === 0 && mtimeMs === ctimeMs && mtimeMs > current.mtimeMs;
+    };
+    return this.#segments.some(isWrittenWhileDeleted) ? 'deleted' : 'there';
   }
 
   save(): LogMemory {
@@ -161,8 +163,7 @@ export class LogFile {
   /** Sees whether the path has another file now, and whether one was emptied. */
   #look(): void {
     for (const segment of [...this.#segments]) {
-      const { size, mtimeMs, nlink } = fstatSync(segment.descriptor);
-      if (nlink === 0) segment.sizeAtDeletion ??= size;
+      const { size, mtimeMs } = fstatSync(segment.descriptor);
       if (size < segment.position || !isStill(segment)) {
         this.#beginAnew(segment);
       } else if (segment.head === undefined && mtimeMs !== segment.changed) {
@@ -175,10 +176,7 @@ export class LogFile {
     if (there === undefined || this.#segments.some(({ id }) => id === idOf(there))) return;
     this.#addMissed();
     const segment = open(this.path);
-    if (segment === undefined) return;
-    // The server may have created this file. If not, its next write shows it.
-    for (const old of this.#segments) Object.assign(old, { sizeAtDeletion: undefined, isWrittenAfterDeletion: false });
-    this.#segments.push(segment);
+    if (segment !== undefined) this.#segments.push(segment);
   }
 
   /** What was not read yet of a file that was copied and emptied is in the copy. */
@@ -204,8 +202,6 @@ export class LogFile {
     if (length === 0 || !isStill(segment)) return undefined;
     segment.position += length;
     segment.grew = now;
-    for (const other of this.#segments)
-      other.isWrittenAfterDeletion = other === segment && segment.position > (segment.sizeAtDeletion ?? Infinity);
     return segment.lines.push(this.#buffer.subarray(0, length));
   }
 
@@ -238,13 +234,24 @@ export class LogFile {
     const last = this.#segments.at(-1);
     if (last === undefined || last.position === 0) return;
     this.#segments = this.#segments.filter((segment) => {
-      if (segment === last || segment.isWrittenAfterDeletion || now - segment.grew < FAREWELL) return true;
+      if (segment === last || now - segment.grew < FAREWELL) return true;
+      // The server has not written to the new file since it wrote to this one.
+      if (fstatSync(segment.descriptor).mtimeMs > fstatSync(last.descriptor).mtimeMs) return true;
       closeSync(segment.descriptor);
       // Its last line will never be completed.
       this.#unreadable += segment.lines.takeUnreadable() + Math.sign(segment.lines.pendingBytes);
       return false;
     });
   }
+}
+
+/** Finds the rotated file that a server still writes to if it got no SIGHUP: the log itself is then empty, or older. */
+function findUnreleased(log: string): string[] {
+  const current = statOf(log);
+  const modified = (path: string): number => statOf(path)?.mtimeMs ?? 0;
+  const rotated = relatives(log).flatMap(({ path, packed }) => (packed || path === log ? [] : [path]));
+  const latest = rotated.toSorted((a, b) => modified(a) - modified(b)).slice(-1);
+  return latest.filter((path) => current === undefined || current.size === 0 || modified(path) > current.mtimeMs);
 }
 
 function open(path: string): Segment | undefined {
@@ -264,8 +271,6 @@ function open(path: string): Segment | undefined {
     lines: new AuditLogParser(),
     changed: 0,
     grew: Date.now(),
-    sizeAtDeletion: undefined,
-    isWrittenAfterDeletion: false,
   };
 }
 

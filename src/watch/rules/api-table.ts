@@ -71,7 +71,7 @@ export const AUTH_METHOD: Rows = {
 
 const TRANSIT: Rows = {
   'use': `encrypt/* decrypt/* rewrap/* datakey/* derive-key/* sign/* verify/* hmac/* cmac/* hash hash/* random random/*
-    keys/+/csr GET:wrapping_key`,
+    keys/+/csr GET:export/public-key/* GET:export/certificate-chain/*`,
   'export-key': 'GET:export/* GET:byok-export/* GET:backup/*',
   'delete-key': 'DELETE:keys/* keys/+/trim',
   'key': 'keys/* restore restore/*',

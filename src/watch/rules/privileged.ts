@@ -1,9 +1,8 @@
-import { showDuration } from '../../core/duration.ts';
-import { type AuditEntry, isRefused } from '../../vault/audit/entry.ts';
 import { type Advice, alike, describeRequest, findingOf, isWrite, type Rule } from '../rule.ts';
 import type { Privilege } from './api-table.ts';
 import { createChangeSubjects } from './change-subjects.ts';
 import { classify } from './classify.ts';
+import { OrphanTokens } from './orphan-tokens.ts';
 
 const ADVICE: Advice = {
   rule: 'privileged-path',
@@ -24,14 +23,14 @@ const DESCRIPTIONS: Readonly<Record<string, string>> = {
   'step-down': 'the leader stepped down',
 } satisfies Record<Privilege, string>;
 
-const LONG_LIVED_SECONDS = 24 * 3600;
-
 /** Reports requests that bypass policies, and refused attempts. */
 export function privileged(): Rule {
   const subjectFor = createChangeSubjects();
+  const orphans = new OrphanTokens();
   return {
+    ...orphans.memory,
     see(entry, at, report) {
-      const description = DESCRIPTIONS[classify(entry)] ?? describeLongLivedOrphan(entry);
+      const description = DESCRIPTIONS[classify(entry)] ?? orphans.describe(entry);
       if (description === undefined) return;
       // A dump of the raw storage is thousands of reads, and one alert.
       const subject = isWrite(entry) ? subjectFor(entry) : alike(entry, description);
@@ -39,24 +38,3 @@ export function privileged(): Rule {
     },
   };
 }
-
-/**
- * Only an administrator may set `no_parent`. The log does not say what a policy grants, so every policy but `default`
- * counts. A response that is wrapped or missing hides the policies and the TTL, and counts too.
- */
-function describeLongLivedOrphan(entry: AuditEntry): string | undefined {
-  const { path, data } = entry.request;
-  if (path !== 'auth/token/create' || !isSet(data?.['no_parent']) || isRefused(entry)) return undefined;
-  const token = entry.response?.auth;
-  if (token == null) return 'an orphan token';
-  const policies = token.policies?.filter((policy) => policy !== 'default') ?? [];
-  const ttl = typeof token.token_ttl === 'number' ? token.token_ttl : Infinity;
-  // The servers' CLIs send "0s" for both if neither is given, and the two HMACs are then equal.
-  const isPeriodic = isSet(data?.['period']) && data?.['period'] !== data?.['explicit_max_ttl'];
-  if (policies.length === 0 || (ttl <= LONG_LIVED_SECONDS && !isPeriodic)) return undefined;
-  const lifetime = ttl <= LONG_LIVED_SECONDS || ttl === Infinity ? 'without an end' : `for ${showDuration(ttl)}`;
-  return `an orphan token ${lifetime}, with the policies ${policies.join(', ')}`;
-}
-
-/** Text is logged as an HMAC, so any text may mean true. */
-const isSet = (value: unknown): boolean => value != null && value !== false && value !== 0 && value !== '';

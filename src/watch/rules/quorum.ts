@@ -7,7 +7,7 @@ const ADVICE: Advice = {
   rule: 'quorum-operation',
   severity: 'critical',
   why: 'Whoever holds enough key shares, or stops the servers, does this. It belongs into a ceremony, with a record.',
-  next: 'Ask the custodians whether they gave shares. If not, cancel the operation, and rotate the shares.',
+  next: 'Ask who did this. If the operation takes shares and the custodians gave none, cancel it, and rotate the shares.',
   quiet: 3600,
 };
 

@@ -71,6 +71,7 @@ describe('a line', () => {
   it.each([
     ['JSONx', '<json:object name="request"><json:string name="path">sys/seal</json:string></json:object>'],
     ['base64', syslog(Buffer.from(entry('2', { padding: 200 })).toString('base64'))],
+    ['base64 in JSON', JSON.stringify({ data: Buffer.from(entry('2')).toString('base64') })],
     ['CSV', `2026-12-24T08:00:00Z,"${entry('2').replaceAll('"', '""')}"`],
     ['an unknown wrapper', JSON.stringify({ result: { _raw: entry('2') } })],
     ['a wrapper with the entry in another field', `{"message":"audit","json":${entry('2')}}`],

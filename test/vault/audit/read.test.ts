@@ -64,6 +64,14 @@ describe.for(['gzip', 'zstd', 'xz', 'bzip2'])('a log compressed by %s', (program
     expect(await readIds(log('z', ...eachByte(compress(line(0))), compress(TEXT)))).toBe('z0 z1 z2 z3');
   });
 
+  it.skipIf(isMissing).each([['\0'], [line(2)]])('has a gap if %j and more follow it', async (between) => {
+    const chunks = [compress(line(1)), Buffer.from(between), compress(line(3))];
+    for (const input of [chunks, [Buffer.concat(chunks)]]) {
+      const [summary] = await readLogs([log('z', ...input)], () => undefined);
+      expect(summary?.isTruncated).toBe(true);
+    }
+  });
+
   it.skipIf(isMissing)('has a gap if it is truncated', async () => {
     const [summary] = await readLogs([log('z', compress(line(1).repeat(1000)).subarray(0, -6))], () => undefined);
     expect(summary?.isTruncated).toBe(true);

@@ -55,6 +55,13 @@ describe(`actions of an administrator, in the audit log of ${SERVER}`, () => {
       ['configuration login', 'DELETE', 'auth/approle/role/ci'],
       ['privileged-path', 'POST', 'auth/token/create', { no_parent: true, ttl: '700h' }],
       ['privileged-path', 'POST', 'auth/token/create', { no_parent: true, period: '1h' }],
+      [
+        'configuration login',
+        'POST',
+        'auth/token/roles/forever',
+        { orphan: true, token_period: 600, allowed_policies: 'eve,job' },
+      ],
+      ['privileged-path', 'POST', 'auth/token/create/forever', { policies: ['eve'] }],
     ];
     const found = await foundIn(live, async () => {
       for (const [, method, path, body] of actions) await call(method, path, { token, body });
@@ -62,6 +69,7 @@ describe(`actions of an administrator, in the audit log of ${SERVER}`, () => {
         token,
         body: { no_parent: true, ttl: '1h', period: '0s', explicit_max_ttl: '0s' },
       });
+      await call('POST', 'auth/token/create/forever', { token, body: { policies: ['job'] } });
       await call('POST', 'auth/token/create', { token, body: { no_parent: true, policies: ['default'] } });
     });
     expect(found.map(({ rule, labels = {}, path }) => [[rule, ...Object.values(labels)].join(' '), path])).toEqual(

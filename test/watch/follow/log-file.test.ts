@@ -1,8 +1,10 @@
 import { execFileSync, spawnSync } from 'node:child_process';
 import {
   appendFileSync,
+  closeSync,
   copyFileSync,
   mkdtempSync,
+  openSync,
   readFileSync,
   renameSync,
   rmSync,
@@ -12,6 +14,7 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
 import { gzipSync } from 'node:zlib';
 import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
@@ -91,6 +94,34 @@ describe('a followed log', () => {
     write();
     await read();
     expect([seen, log.takeLost()]).toEqual([all(), false]);
+  });
+
+  it('is found in the rotated file at the first start, if the server got no signal', async () => {
+    write();
+    renameSync(path, `${path}.1`);
+    writeFileSync(path, '');
+    log.close();
+    log = new LogFile(path, undefined, NOW);
+    write(`${path}.1`);
+    await read();
+    expect(seen).toEqual(['2']);
+  });
+
+  it('counts as deleted after one write into a deleted file, and not after a mere deletion', async () => {
+    write();
+    const server = openSync(path, 'a');
+    // File times advance in ticks of the kernel.
+    await pause(30);
+    unlinkSync(path);
+    writeFileSync(path, '');
+    await read();
+    expect(log.state).toBe('there');
+    await pause(30);
+    appendFileSync(server, '\n');
+    closeSync(server);
+    expect(log.state).toBe('deleted');
+    write();
+    expect(log.state).toBe('there');
   });
 
   it('is followed when it is copied and emptied, with what was not read yet', async () => {

@@ -19,6 +19,7 @@ const SERIAL = 'a'.repeat(40);
 describe('a request', () => {
   it.each([
     ['read transit team/keys/|export/encryption-key/pay', 'export-key'],
+    ['read transit transit/|export/public-key/pay', 'use'],
     ['update transit export/|encrypt/pay', 'use'],
     ['update pki pki/|root/generate/exported', 'export-key'],
     ['update pki pki/|issuers/generate/intermediate/exported', 'export-key'],

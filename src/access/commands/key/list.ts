@@ -4,7 +4,12 @@ import { logIn } from '../../../cli/log-in.ts';
 import { showDuration } from '../../../core/duration.ts';
 import { EXIT, QuorateError } from '../../../core/errors.ts';
 import { fittedTable, minuteOf } from '../../../core/layout.ts';
-import { type LogSummary, openNamedLogs, UNREADABLE_LOG_HINT } from '../../../vault/audit/read.ts';
+import {
+  describeLogsWithoutEntries,
+  type LogSummary,
+  openNamedLogs,
+  UNREADABLE_LOG_HINT,
+} from '../../../vault/audit/read.ts';
 import { type AccessKey, expiringKeys, replacedKeys, type RoleAt } from '../../keys.ts';
 import { openAllKeys, openKeys } from '../../open-keys.ts';
 import type { RoleKeys } from '../../role-keys.ts';
@@ -101,7 +106,9 @@ export const command = defineCommand({
     });
     const { gaps, logs } = logins;
     if (logs.length > 0) context.output.say(describeSpan(logs));
-    if (gaps.length > 0) context.output.warn(`logins may be missing: ${gaps.join('. ')}. ${UNREADABLE_LOG_HINT}`);
+    for (const line of describeLogsWithoutEntries(logs)) context.output.say(line);
+    if (gaps.length > 0)
+      context.output.warn(`logins may be missing: ${gaps.join('. ')}. ${UNREADABLE_LOG_HINT} Give all rotated files.`);
     if (logs.length > 0 && rows.some(({ key }) => key.id === undefined)) {
       context.output.warn('logins with keys that quorate did not issue cannot be found in audit logs');
     }

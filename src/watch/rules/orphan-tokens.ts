@@ -1,0 +1,59 @@
+import * as v from 'valibot';
+import { showDuration } from '../../core/duration.ts';
+import { type AuditEntry, isRefused } from '../../vault/audit/entry.ts';
+import { Bounded } from '../bounded.ts';
+
+const LONG_LIVED_SECONDS = 24 * 3600;
+const MAX_ROLES = 2000;
+const TOKEN_PATH = /^auth\/token\/(create|roles)(?:\/([^/]+))?$/;
+
+/** Recognises long-lived orphan tokens for administrators, which outlive the revocation of their creator. */
+export class OrphanTokens {
+  /** The token roles that the log has shown to issue orphans, each with whether its tokens are periodic. */
+  readonly #roles = new Bounded(MAX_ROLES, v.boolean());
+  readonly memory = this.#roles.memory;
+
+  /** Describes the token that a request has created, if it is one of these. */
+  describe(entry: AuditEntry): string | undefined {
+    const { path, namespace, data } = entry.request;
+    const [, endpoint, name] = TOKEN_PATH.exec(path) ?? [];
+    if (endpoint === undefined || isRefused(entry)) return undefined;
+    const role = `${namespace?.path ?? ''}${name ?? ''}`;
+    if (endpoint === 'roles') {
+      this.#learnRole(role, entry);
+      return undefined;
+    }
+    // The servers' CLIs send "0s" for both if neither is given, and the two HMACs are then equal.
+    const hasPeriod = isSet(data?.['period']) && data?.['period'] !== data?.['explicit_max_ttl'];
+    const token = entry.response?.auth;
+    const policies = token?.policies?.filter((policy) => policy !== 'default') ?? [];
+    if (name === undefined) {
+      // Only an administrator may set `no_parent`. A response that is wrapped or missing hides the policies and the TTL.
+      if (!isSet(data?.['no_parent'])) return undefined;
+      return token == null ? 'an orphan token' : describeIfLongLived(policies, token.token_ttl, hasPeriod);
+    }
+    // A scheduler issues orphans for its jobs by a role all day, but not with its own policies.
+    const isPeriodic = this.#roles.peek(role);
+    if (isPeriodic === undefined || !policies.some((policy) => entry.auth?.policies?.includes(policy)))
+      return undefined;
+    return describeIfLongLived(policies, token?.token_ttl, isPeriodic || hasPeriod);
+  }
+
+  #learnRole(role: string, { request, response }: AuditEntry): void {
+    const settings = (request.operation === 'read' ? response?.data : request.data) ?? {};
+    const { orphan, period, token_period: tokenPeriod } = settings;
+    if (request.operation === 'delete' || orphan === false) this.#roles.delete(role);
+    else if (isSet(orphan)) this.#roles.set(role, isSet(period) || isSet(tokenPeriod));
+  }
+}
+
+/** The log does not say what a policy grants, so every policy but `default` counts. */
+function describeIfLongLived(policies: readonly string[], ttl: unknown, isPeriodic: boolean): string | undefined {
+  const isEndless = isPeriodic || typeof ttl !== 'number';
+  if (policies.length === 0 || (!isEndless && ttl <= LONG_LIVED_SECONDS)) return undefined;
+  const lifetime = isEndless ? 'without an end' : `for ${showDuration(ttl)}`;
+  return `an orphan token ${lifetime}, with the policies ${policies.join(', ')}`;
+}
+
+/** Text is logged as an HMAC, so any text may mean true. */
+const isSet = (value: unknown): boolean => value != null && value !== false && value !== 0 && value !== '';
