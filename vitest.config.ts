@@ -3,19 +3,24 @@ import { join } from 'node:path';
 import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
 import { LongestFirst } from './test/longest-first.ts';
 import type { ServerName } from './test/servers.ts';
-import { filesFor, isMain } from './test/suites.ts';
+import { edgeFilesFor, filesFor, isMain } from './test/suites.ts';
 
 // What V8 made of a file is kept for the workers of later files, and for the programs that tests run from the source.
 process.env['NODE_COMPILE_CACHE'] ??= join(import.meta.dirname, '.setup/compile-cache');
 
 /** A project that starts real servers and programs (test/support). */
-function realProject(name: string, server: ServerName, include: string[]): TestProjectInlineConfiguration {
+function realProject(
+  name: string,
+  server: ServerName,
+  include: string[],
+  edge?: string,
+): TestProjectInlineConfiguration {
   return {
     test: {
       name,
       include,
-      env: { QUORATE_TEST_SERVER: server },
-      setupFiles: 'test/support/each-file.ts',
+      env: { QUORATE_TEST_SERVER: server, QUORATE_TEST_EDGE: edge ?? '' },
+      setupFiles: ['test/support/each-file.ts', ...(edge === undefined ? [] : ['test/support/through-edge.ts'])],
       runner: 'test/skipping-runner.ts',
       // Only a test that hangs gets that far, also on a machine that is several times slower.
       testTimeout: 600_000,
@@ -56,6 +61,9 @@ export default defineConfig({
       ),
       realProject('vault', 'vault', filesFor('vault')),
       realProject('vault-1.21', 'vault-1.21', filesFor('vault-1.21')),
+      ...(['openbao', 'vault'] as const).flatMap((server) =>
+        ['tcp', 'clients'].map((edge) => realProject(`edge-${edge}-${server}`, server, edgeFilesFor(server), edge)),
+      ),
     ],
   },
 });

@@ -6,6 +6,7 @@ const LONG = [
   /informational-fields/,
   /test\/faults\//,
   /wallet\/disasters/,
+  /edge\/mutations/,
   /rehearsal\/commands\/kinds/,
   /migrate-seal/,
   /rotation\/(?:rotation|faults)\./,

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it, vi } from 'vitest';
 import { missingFor } from './needs.ts';
-import { filesFor, MAIN, REAL_FILES, serversOf } from './suites.ts';
+import { filesFor, MAIN, REAL_FILES, serversOf, THROUGH_EDGE } from './suites.ts';
 
 describe('the suites', () => {
   it('run every real test file', () => {
@@ -12,6 +12,13 @@ describe('the suites', () => {
 
   it('name only files that run on OpenBao for npm test', () => {
     expect(filesFor('openbao')).toEqual(expect.arrayContaining(MAIN));
+  });
+
+  it('select only tests that exist for the edges', () => {
+    const stale = [...THROUGH_EDGE].flatMap(([file, titles]) =>
+      titles.filter((title) => !readFileSync(file, 'utf8').includes(`it('${title}`)),
+    );
+    expect(stale).toEqual([]);
   });
 
   it('give a reason for each file that leaves OpenBao or Vault 2 out', () => {

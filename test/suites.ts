@@ -65,3 +65,26 @@ export const MAIN = [
 ].map((name) => `test/${name}.real.test.ts`);
 
 export const isMain = (file: string): boolean => MAIN.includes(file);
+
+/**
+ * The tests of client commands that also run through the generated edges (test/support/through-edge.ts), by file and by
+ * the start of their titles.
+ */
+export const THROUGH_EDGE: ReadonlyMap<string, readonly string[]> = new Map(
+  Object.entries({
+    'exec/commands/exec': ['gives everything at once', 'gives a database login', 'needs no more than to read'],
+    'exec/commands/idempotency': ['gives a repeated job what the killed one had'],
+    'exec/commands/transit': ['gives a program a login for the key'],
+    'database/commands/exec': ['runs a program with a login of its own', 'gives the same again', 'renews up to the'],
+    'secrets/commands/rotate': ['stores what the program makes', 'starts no program whose value'],
+    'secrets/commands/due': ['judges by options'],
+    'wallet/commands/node/boot': ['takes what it needs from options', 'or from the environment'],
+    'access/commands/key/key': ['is written to a file', 'is rotated while the old one works'],
+  }).map(([name, titles]) => [`test/${name}.real.test.ts`, titles]),
+);
+
+/** With QUORATE_TEST_EDGE_ALL=1, all tests of any real test file can run through an edge. */
+export const RUNS_ALL_THROUGH_EDGE = process.env['QUORATE_TEST_EDGE_ALL'] === '1';
+
+export const edgeFilesFor = (server: ServerName): string[] =>
+  filesFor(server).filter((file) => RUNS_ALL_THROUGH_EDGE || THROUGH_EDGE.has(file));

@@ -59,7 +59,7 @@ const refuse = v.strictObject({
   ),
 });
 
-/** A door at which TLS ends, for programs that have certificates. Files are named as who reads them finds them. */
+/** A frontend at which TLS ends, for programs that have certificates. Files are named as who reads them finds them. */
 const clients = v.strictObject({
   'port': v.optional(port, 8300),
   /** Of the proxies: their certificate and its key in one file, and who issues those of the clients. */
@@ -88,9 +88,9 @@ export const edgeSchema = v.strictObject({
   'proxies': v.optional(v.array(ip), []),
   /** Where the proxies listen; without it on all their addresses. */
   'listen': v.optional(ip),
-  /** Of the door that leads to whichever peer leads. */
+  /** Of the frontend that leads to whichever peer leads. */
   'leader-port': v.optional(port),
-  /** Where each peer is behind the proxies. Then the addresses of the cluster's peers are those of the doors. */
+  /** Where each peer is behind the proxies. Then the addresses of the cluster's peers are those of the frontends. */
   'servers': v.optional(
     v.record(
       v.string(),
@@ -100,7 +100,7 @@ export const edgeSchema = v.strictObject({
         'port': v.optional(port, 8210),
         /** Of its own listener, which only the other peers may reach. */
         'own-port': v.optional(port, 8200),
-        /** Of the listener for the proxies' door at which TLS ends. */
+        /** Of the listener for the proxies' frontend at which TLS ends. */
         'clients-port': v.optional(port, 8220),
       }),
     ),

@@ -86,6 +86,7 @@ export const ERROR_CODES = {
   'denied': EXIT.denied,
   'token-missing': EXIT.denied,
   'kubernetes-denied': EXIT.denied,
+  'edge-refused': EXIT.denied,
   'ticket-opened': EXIT.denied,
   'login-audience': EXIT.denied,
   'login-claims': EXIT.denied,

@@ -82,8 +82,12 @@ async function requestChild(
     throw error;
   }
   await child.close();
-  // The token is wiped and owns nothing, so it may just expire if the policy does not allow this.
-  await parent.request('POST', 'auth/token/revoke-accessor', { accessor }, { ...options, repeatable: true });
+  // The token is wiped and owns nothing, so it may just expire if the policy or an edge does not allow this.
+  await parent
+    .request('POST', 'auth/token/revoke-accessor', { accessor }, { ...options, repeatable: true })
+    .catch((error: unknown) => {
+      if (!isQuorateError(error, 'edge-refused')) throw error;
+    });
   return 'substituted';
 }
 

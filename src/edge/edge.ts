@@ -5,8 +5,8 @@ import { nodeLogin } from '../config/wallets.ts';
 import { QuorateError } from '../core/errors.ts';
 import { parseAddress } from '../vault/address.ts';
 
-/** A peer behind the proxies, and the door that leads to it alone. */
-export interface Door {
+/** A peer behind the proxies, and the frontend that leads to it alone. */
+export interface PeerFrontend {
   readonly peer: string;
   /** What the proxies listen on: `:8201`, `10.0.0.9:8201`. */
   readonly bind: string;
@@ -39,9 +39,11 @@ export interface Edge {
   readonly proxies: readonly string[];
   /** On which address they listen; empty for all. */
   readonly listen: string;
-  /** Where the door to whichever peer leads is; undefined where the other doors take its port. */
-  readonly leader: string | undefined;
-  readonly doors: readonly Door[];
+  /** The port of the active node's frontend; undefined if a peer's frontend has that port. */
+  readonly leaderPort: number | undefined;
+  /** Whether the peers' addresses in `quorate.yaml` are those of their frontends, rather than of the servers. */
+  readonly isAddressed: boolean;
+  readonly frontends: readonly PeerFrontend[];
   /** Those inside of others come after them. */
   readonly networks: readonly Network[];
   /** Behind an address that is in none of the networks. */
@@ -51,9 +53,13 @@ export interface Edge {
   /** New connections of a node in ten seconds, and its open ones. */
   readonly connections: number;
   readonly classes: readonly PathClass[];
+  /** The namespaces in which `quorate.yaml` logs in to this cluster. */
+  readonly namespaces: readonly string[];
+  /** The API paths at which this cluster stores the encrypted shares of wallets. */
+  readonly walletPaths: readonly string[];
   readonly certificate: string;
   readonly key: string;
-  /** The door at which TLS ends. */
+  /** The frontend at which TLS ends. */
   readonly clients: EdgeConfig['clients'];
   /** Where the servers run in Kubernetes. */
   readonly pods: EdgeConfig['pods'];
@@ -79,19 +85,23 @@ const NOTHING: EdgeConfig = {
 export function describeEdge(config: Config, cluster: string, described: ClusterConfig): Edge {
   const given = config.edge[cluster] ?? NOTHING;
   const { limits, networks, listen = '' } = given;
-  const doors = doorsOf(described, given);
+  const frontends = describeFrontends(described, given);
   const leaderPort = given['leader-port'] ?? FIRST_PORT;
-  const isFree = doors.every(({ bind }) => !bind.endsWith(`:${leaderPort}`));
+  const isFree = frontends.every(({ bind }) => !bind.endsWith(`:${leaderPort}`));
   if (!isFree && given['leader-port'] !== undefined) {
-    throw new QuorateError('usage', `leader-port of ${cluster} is the port of a peer's door, too`);
+    throw new QuorateError('usage', `leader-port of ${cluster} is the port of a peer's frontend, too`);
   }
   const { logins, credentials } = limits;
+  const nodes = Object.entries(config.wallets).flatMap(([wallet, { nodes: all }]) =>
+    Object.values(all).flatMap((node) => (node.cluster === cluster ? [{ ...node, wallet }] : [])),
+  );
   return {
     cluster,
     proxies: given.proxies,
     listen,
-    leader: isFree ? endpoint(listen, leaderPort) : undefined,
-    doors,
+    leaderPort: isFree ? leaderPort : undefined,
+    isAddressed: given.servers !== undefined,
+    frontends,
     networks: (networks ?? []).toSorted((a, b) => prefixOf(a.network) - prefixOf(b.network)),
     otherNodes: networks === undefined ? UNKNOWN_NODES : 1,
     refuses: given.refuse !== undefined,
@@ -100,6 +110,11 @@ export function describeEdge(config: Config, cluster: string, described: Cluster
       { name: 'logins', perNode: logins['per-node'], paths: logins.paths ?? loginPaths(config, cluster, described) },
       { name: 'credentials', perNode: credentials['per-node'], paths: credentials.paths ?? [] },
     ],
+    namespaces: [...new Set([described, ...nodes].flatMap(({ namespace }) => namespace ?? []).map(trimSlashes))],
+    walletPaths: nodes.flatMap(({ wallet, mount }) => [
+      `${mount}/data/${wallet}/*`,
+      `${mount}/metadata/${wallet}/parts/*`,
+    ]),
     certificate: given['tls-certificate'] ?? `${TLS}.crt`,
     key: given['tls-key'] ?? `${TLS}.key`,
     clients: given.clients,
@@ -114,7 +129,10 @@ export const mostNodes = ({ networks, otherNodes }: Edge): number =>
 /** As HAProxy and servers write an address with a port. */
 export const endpoint = (host: string, port: number): string => `${isIP(host) === 6 ? `[${host}]` : host}:${port}`;
 
-function doorsOf({ peers }: ClusterConfig, { servers, listen = '', clients }: EdgeConfig): readonly Door[] {
+function describeFrontends(
+  { peers }: ClusterConfig,
+  { servers, listen = '', clients }: EdgeConfig,
+): readonly PeerFrontend[] {
   const addresses = peers.map(({ name, address, 'server-name': given }) => {
     const { kind, host, port } = parseAddress(address);
     const serverName = given ?? (servers === undefined && isIP(host) === 0 ? host : undefined);
@@ -130,9 +148,9 @@ function doorsOf({ peers }: ClusterConfig, { servers, listen = '', clients }: Ed
   const names = peers.map(({ name }) => name);
   const strange = Object.keys(servers).find((name) => !names.includes(name));
   if (strange !== undefined) throw new QuorateError('usage', `edge: no peer is called ${strange}`);
-  // Doors on one port differ in their addresses.
+  // Frontends on one port differ in their addresses.
   const isByPort = new Set(addresses.map(({ port }) => port)).size === addresses.length;
-  const doors = addresses.map(({ peer, host, port, serverName }) => {
+  const frontends = addresses.map(({ peer, host, port, serverName }) => {
     const server = servers[peer];
     if (server === undefined) {
       throw new QuorateError('usage', `edge: servers does not say where ${peer} is behind the proxies`);
@@ -141,16 +159,16 @@ function doorsOf({ peers }: ClusterConfig, { servers, listen = '', clients }: Ed
     const { address, 'port': listener, 'own-port': ownPort, 'clients-port': clientsPort } = server;
     return { peer, bind, host: address, port: listener, ownPort, clientsPort, serverName };
   });
-  checkPorts(doors, clients !== undefined);
-  return doors;
+  checkPorts(frontends, clients !== undefined);
+  return frontends;
 }
 
 /**
  * A listener for the proxies takes the next port too (`listenerStanza`). A server whose port is taken by another one's
  * next port starts, is unsealed, and never reaches the other peers.
  */
-function checkPorts(doors: readonly Door[], hasClients: boolean): void {
-  const taken = doors.flatMap(({ peer, host, port, ownPort, clientsPort }) => {
+function checkPorts(frontends: readonly PeerFrontend[], hasClients: boolean): void {
+  const taken = frontends.flatMap(({ peer, host, port, ownPort, clientsPort }) => {
     const by = (name: string, ...ports: readonly number[]) =>
       ports.map((one) => ({ user: `${name} of ${peer}`, host, port: one }));
     const clients = hasClients ? by('clients-port', clientsPort, clientsPort + 1) : [];
@@ -172,13 +190,15 @@ export const UNCHECKED: readonly string[] = [
   '  .endif',
 ];
 
+const trimSlashes = (path: string): string => path.replace(/^\/+|\/+$/g, '');
+
 const prefixOf = (network: string): number => Number(network.split('/')[1]);
 
 /** Where people and the nodes of wallets log in on this cluster, as far as `quorate.yaml` says. */
 function loginPaths({ wallets }: Config, cluster: string, { auth, namespace }: ClusterConfig): readonly string[] {
   const paths = new Set<string>();
   const add = (mount: string, inside: string | undefined): void => {
-    paths.add(`${inside === undefined ? '' : `${inside.replace(/^\/+|\/+$/g, '')}/`}auth/${mount}`);
+    paths.add(`${inside === undefined ? '' : `${trimSlashes(inside)}/`}auth/${mount}`);
   };
   if ('mount' in auth) add(auth.mount, namespace);
   for (const [wallet, { nodes }] of Object.entries(wallets)) {

@@ -1,6 +1,6 @@
 import { isIP } from 'node:net';
-import { clientDoor } from './client-door.ts';
-import { type Door, type Edge, endpoint, UNCHECKED } from './edge.ts';
+import { CLIENT_ADDRESS, renderClientsFrontend } from './clients-frontend.ts';
+import { type PeerFrontend, type Edge, endpoint, UNCHECKED } from './edge.ts';
 import { REFUSED_FILE } from './refused.ts';
 
 /** Connections that an address has beside those of its nodes: people, and tools that look after them. */
@@ -12,11 +12,12 @@ const PRIVATE = ['10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16', 'fc00::/7'];
  * `haproxy.cfg` for HAProxy from 2.6 on: TLS goes through untouched, and the PROXY protocol tells the servers who comes.
  */
 export function haproxyConfig(edge: Edge): string {
-  const { doors, leader, proxies } = edge;
+  const { frontends, listen, leaderPort, proxies } = edge;
+  const leader = leaderPort === undefined ? undefined : endpoint(listen, leaderPort);
   const [source] = proxies.length === 1 ? proxies : [];
   // An address that changes is looked up again; HAProxy starts also while a name is not known.
-  const isNamed = doors.some(({ host }) => isIP(host) === 0);
-  const server = ({ peer, host, port }: Door): string =>
+  const isNamed = frontends.some(({ host }) => isIP(host) === 0);
+  const server = ({ peer, host, port }: PeerFrontend): string =>
     [
       `  server ${peer} ${endpoint(host, port)}`,
       ...(isIP(host) === 0 ? ['resolvers system init-addr last,libc,none'] : []),
@@ -25,7 +26,7 @@ export function haproxyConfig(edge: Edge): string {
     ].join(' ');
   const binds = [
     ...(leader === undefined ? [] : [`  bind ${leader} name leader`]),
-    ...doors.map(({ peer, bind }) => `  bind ${bind} name peer-${peer}`),
+    ...frontends.map(({ peer, bind }) => `  bind ${bind} name peer-${peer}`),
   ];
   const lines = [
     'global',
@@ -48,7 +49,7 @@ export function haproxyConfig(edge: Edge): string {
     '  timeout server 5m',
     '',
     ...(isNamed ? ['resolvers system', '  parse-resolv-conf', ''] : []),
-    '# An entry for each client address (for each /64 of IPv6), shared by all doors.',
+    '# An entry for each client address (for each /64 of IPv6), shared by all frontends.',
     'backend addresses',
     '  stick-table type ipv6 size 200k expire 10m store conn_cur,conn_rate(10s)',
     '',
@@ -57,12 +58,12 @@ export function haproxyConfig(edge: Edge): string {
     ...guards(edge),
     '  use_backend %[so_name]',
     '',
-    ...(leader === undefined ? [] : leaderLines(doors.map(server))),
+    ...(leader === undefined ? [] : leaderLines(frontends.map(server))),
     '# Ceremonies speak to each peer by itself, also to a sealed one: no health check decides here.',
-    ...doors.flatMap((door) => [`backend peer-${door.peer}`, server(door), '']),
+    ...frontends.flatMap((frontend) => [`backend peer-${frontend.peer}`, server(frontend), '']),
   ];
   const from = source === undefined ? '' : ` source ${source}`;
-  return [...lines, ...clientDoor(edge, guards(edge), from)].join('\n');
+  return [...lines, ...renderClientsFrontend(edge, guards(edge), from)].join('\n');
 }
 
 function guards({ networks, otherNodes, connections, refuses }: Edge): string[] {
@@ -84,12 +85,11 @@ function guards({ networks, otherNodes, connections, refuses }: Edge): string[] 
     ),
     // Counted are those that are let in: nodes that try again and again are not shut out for it.
     `  tcp-request connection reject if ${atMost('conn_rate')} || ${atMost('conn_cur')}`,
-    `  tcp-request connection track-sc0 ${CLIENT} table addresses`,
+    `  tcp-request connection track-sc0 ${CLIENT_ADDRESS} table addresses`,
   ];
 }
 
-const CLIENT = 'src,ipmask(32,64)';
-const atMost = (counter: string): string => `{ ${CLIENT},table_${counter}(addresses),sub(sess.most) ge 0 }`;
+const atMost = (counter: string): string => `{ ${CLIENT_ADDRESS},table_${counter}(addresses),sub(sess.most) ge 0 }`;
 
 function leaderLines(servers: readonly string[]): string[] {
   return [

@@ -1,11 +1,14 @@
 import { isIP } from 'node:net';
-import { type Door, type Edge, endpoint } from './edge.ts';
+import { type PeerFrontend, type Edge, endpoint } from './edge.ts';
 
 /** Nobody's address (RFC 5737): what is not known yet lets nobody in. */
 const NOBODY = '192.0.2.1';
 
+/** The response header in which a listener names its peer. No endpoint of the API identifies a standby. */
+export const PEER_HEADER = 'X-Quorate-Peer';
+
 /** The `listener` stanza of each peer for the proxies, to stand beside its own; for OpenBao and HashiCorp Vault. */
-export function listenerStanza({ host, port, clientsPort }: Door, edge: Edge): string {
+export function listenerStanza({ peer, host, port, clientsPort }: PeerFrontend, edge: Edge): string {
   const { proxies, certificate, key, clients } = edge;
   const on = isIP(host) === 0 ? '0.0.0.0' : host;
   const known = (proxies.length === 0 ? [NOBODY] : proxies).join(',');
@@ -19,12 +22,14 @@ export function listenerStanza({ host, port, clientsPort }: Door, edge: Edge): s
     '  # Never deny_unauthorized: in OpenBao one connection of a stranger then ends the listener until a restart.',
     '  proxy_protocol_behavior         = "allow_authorized"',
     `  proxy_protocol_authorized_addrs = "${known}"`,
+    '  # quorate edge check reads this header to learn which peer answered.',
+    `  custom_response_headers { "default" = { "${PEER_HEADER}" = ["${peer}"] } }`,
     '}',
     '',
     ...(clients === undefined
       ? []
       : [
-          '# For the door at which TLS of programs ends.',
+          '# For the frontend at which TLS of programs ends.',
           'listener "tcp" {',
           `  address         = "${endpoint(on, clientsPort)}"`,
           `  cluster_address = "${endpoint(on, clientsPort + 1)}"`,

@@ -6,12 +6,14 @@ import type { Edge } from './edge.ts';
  * reaches them at all (a manifest of Kubernetes, NetworkPolicy of networking.k8s.io/v1).
  */
 export function serverPolicy(edge: Edge): Readonly<Record<string, unknown>> | undefined {
-  const { pods, proxies, doors, clients } = edge;
+  const { pods, proxies, frontends, clients } = edge;
   if (pods === undefined) return undefined;
   const servers = { podSelector: { matchLabels: pods.labels } };
   const ports = (numbers: readonly number[]): readonly object[] =>
     [...new Set(numbers)].map((port) => ({ protocol: 'TCP', port }));
-  const listeners = doors.flatMap(({ port, clientsPort }) => (clients === undefined ? [port] : [port, clientsPort]));
+  const listeners = frontends.flatMap(({ port, clientsPort }) =>
+    clients === undefined ? [port] : [port, clientsPort],
+  );
   const fromProxies = {
     from: proxies.map((address) => ({ ipBlock: { cidr: `${address}/${isIP(address) === 6 ? '128' : '32'}` } })),
     ports: ports(listeners),
@@ -27,7 +29,7 @@ export function serverPolicy(edge: Edge): Readonly<Record<string, unknown>> | un
         // A rule without anybody in `from` would let in everybody.
         ...(proxies.length === 0 ? [] : [fromProxies]),
         // Each listener has the port above it for the cluster.
-        { from: [servers], ports: ports(doors.flatMap(({ ownPort, port }) => [ownPort, ownPort + 1, port + 1])) },
+        { from: [servers], ports: ports(frontends.flatMap(({ ownPort, port }) => [ownPort, ownPort + 1, port + 1])) },
       ],
     },
   };

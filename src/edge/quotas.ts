@@ -6,7 +6,7 @@ interface Write {
 }
 
 /** Requests of any kind that one node may send in a minute: a boot takes a dozen. */
-const ANY = 600;
+export const REQUESTS_PER_NODE_MINUTE = 600;
 const INTERVAL = '60s';
 
 /**
@@ -23,7 +23,10 @@ export const EXEMPT_PATHS: readonly string[] = [
   'sys/unseal',
 ];
 
-/** The servers count each client address by itself, so one address may ask for as much as all nodes behind it. */
+/**
+ * The servers count each client address separately, but a quota has one rate for all addresses. That rate has to admit
+ * the address with the most nodes, so every other address gets it too.
+ */
 export function quotaWrites(edge: Edge): readonly Write[] {
   const nodes = mostNodes(edge);
   const quota = (name: string, path: string, perNode: number): Write => ({
@@ -32,7 +35,7 @@ export function quotaWrites(edge: Edge): readonly Write[] {
   });
   return [
     { path: 'sys/quotas/config', data: { rate_limit_exempt_paths: EXEMPT_PATHS } },
-    quota('quorate-all', '', ANY),
+    quota('quorate-all', '', REQUESTS_PER_NODE_MINUTE),
     ...edge.classes.flatMap(({ name, perNode, paths }) =>
       paths.map((path) =>
         quota(`quorate-${name}-${path.replaceAll(/[^\w.-]+/g, '-').replace(/-$/, '')}`, path, perNode),

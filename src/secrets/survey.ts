@@ -71,12 +71,14 @@ export async function survey(asker: Asker, paths: readonly string[], options: Su
   const ask = async (place: Place, query: Readonly<Record<string, string>>): Promise<unknown> => {
     const asked = `${place.mount}/metadata/${place.rest}`;
     const reply = await asker.request('GET', asked, undefined, { signal, query }).catch((error: unknown) => {
-      if (!isQuorateError(error, 'usage')) throw error;
-      return undefined;
+      if (isQuorateError(error, 'usage')) return 'its name cannot be used in a request';
+      if (isQuorateError(error, 'edge-refused')) return "the edge's clients frontend refuses its path";
+      throw error;
     });
-    if (reply?.status === 200) return dataOf(reply.body);
-    if (reply === undefined) {
-      miss(place, 'its name cannot be used in a request');
+    if (typeof reply === 'string') {
+      miss(place, reply);
+    } else if (reply.status === 200) {
+      return dataOf(reply.body);
     } else if (reply.status === 404) {
       // What was listed may be gone by now, and a store may be empty.
       if (place.isNamed && place.rest !== '') miss(place, 'not there');

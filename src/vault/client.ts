@@ -4,6 +4,7 @@ import nodeVault from 'node-vault';
 import { defined } from '../core/defined.ts';
 import { encodeJson, secretsIn } from './body.ts';
 import { QuorateError } from '../core/errors.ts';
+import { findEdgeRefusal } from './edge-refusal.ts';
 import { IDEMPOTENCY_HEADER } from './idempotency-key.ts';
 import { encodePath, encodeQuery, encodeSegment } from './paths.ts';
 import type { CallOptions, Method, Reply, UploadSource } from './peer.ts';
@@ -81,7 +82,8 @@ export class VaultClient {
 
   /**
    * One request. Resolves for every HTTP status.
-   * @throws QuorateError as `Transport`; `server-response` for a success that is no JSON; `usage` for a bad path.
+   * @throws QuorateError as `Transport`; `server-response` for a success that is no JSON; `usage` for a bad path;
+   *   `edge-refused`.
    */
   async call(call: Call): Promise<ServerReply> {
     const options: Options = {
@@ -101,7 +103,11 @@ export class VaultClient {
     if (call.progress !== undefined && isWrite(call) && typeof index === 'string') call.progress.index = index;
     try {
       call.onRaw?.(reply.body);
-      return this.#understand(call, reply);
+      const understood = this.#understand(call, reply);
+      // Callers would read this 403 as the server's verdict on their token or its policies.
+      const refused = findEdgeRefusal(call.method, encodePath(call.path), understood);
+      if (refused !== undefined) throw refused;
+      return understood;
     } finally {
       reply.body.fill(0);
     }

@@ -1,4 +1,5 @@
 import { QuorateError } from '../core/errors.ts';
+import { isEdgeLimit } from './edge-refusal.ts';
 import type { Reply } from './peer.ts';
 
 type Refusal = Pick<Reply, 'status' | 'errors'>;
@@ -42,8 +43,9 @@ export function refusal(who: string, asked: string, reply: Refusal, hint?: strin
     });
   }
   if (status === 429) {
+    const limit = isEdgeLimit(reply) ? "edge's limits raised (quorate.yaml)" : 'quota raised (sys/quotas/rate-limit)';
     return new QuorateError('rate-limited', `${who} takes no more requests for now: ${asked}${said}`, {
-      hint: 'It was asked again for a while. Wait, or have the quota raised (sys/quotas/rate-limit), and run it again.',
+      hint: `It was asked again for a while. Wait, or have the ${limit}, and run it again.`,
     });
   }
   if (status === 412) {

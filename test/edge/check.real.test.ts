@@ -2,10 +2,8 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { quotaWrites } from '../../src/edge/quotas.ts';
-import { freePorts } from '../../src/rehearsal/ports.ts';
 import { callPeer, leaderIndex, sharedCluster } from '../support/cluster.ts';
-import { type LiveEdge, putEdgeBefore } from '../support/edge.ts';
-import { startHaproxy } from '../support/haproxy.ts';
+import { hideServers, type LiveEdge, putEdgeBefore } from '../support/edge.ts';
 import { at } from '../support/http.ts';
 import { errorCode, quorate } from '../support/quorate.ts';
 import { FLAVOUR, SERVER } from '../support/server.ts';
@@ -16,6 +14,7 @@ interface Checked {
   /** What is wrong, by its code. */
   readonly faults: readonly string[];
   readonly all: readonly string[];
+  readonly untested: readonly string[];
 }
 
 describe(`quorate edge check, before three peers of ${SERVER}`, () => {
@@ -41,20 +40,20 @@ describe(`quorate edge check, before three peers of ${SERVER}`, () => {
     const words = ['edge', 'check', '--format', 'json', ...args];
     const { status, stdout, stderr } = await quorate(words, { cwd: edge.folder, env });
     expect(stderr).not.toContain('error');
-    const result = JSON.parse(stdout) as { findings: { level: string; code: string }[]; requests: number };
+    const result = JSON.parse(stdout) as {
+      findings: { level: string; code: string }[];
+      untested: { code: string }[];
+      requests: number;
+    };
     const codes = (level?: string): string[] =>
       result.findings.filter((one) => level === undefined || one.level === level).map(({ code }) => code);
-    return { status, requests: result.requests, faults: codes('fault'), all: codes() };
-  }
-
-  /** As a firewall would: what is asked for the servers is closed. */
-  async function closeServers(): Promise<void> {
-    const file = join(edge.folder, 'quorate.yaml');
-    const ports = [...(await freePorts(6))];
-    const text = (await readFile(file, 'utf8')).replaceAll(/^( +(?:own-)?port: )\d+$/gm, (_, key: string) => {
-      return `${key}${String(ports.pop())}`;
-    });
-    await writeFile(file, text);
+    return {
+      status,
+      requests: result.requests,
+      faults: codes('fault'),
+      all: codes(),
+      untested: result.untested.map(({ code }) => code),
+    };
   }
 
   it('finds servers that are open to everybody, and limits that nobody has written', async () => {
@@ -64,7 +63,7 @@ describe(`quorate edge check, before three peers of ${SERVER}`, () => {
   });
 
   it('is content with an edge that holds, sends little, and leaves nothing behind', async () => {
-    await closeServers();
+    await hideServers(edge);
     for (const { path, data } of quotaWrites(edge.edge)) {
       expect((await askLeader('POST', path, data)).status).toBe(204);
     }
@@ -74,7 +73,15 @@ describe(`quorate edge check, before three peers of ${SERVER}`, () => {
     );
     expect([status, faults]).toEqual([0, []]);
     expect(all).toEqual(
-      expect.arrayContaining(['client-address', 'bound-token', 'limit', 'health-checks', 'drill', 'listed-address']),
+      expect.arrayContaining([
+        'client-address',
+        'bound-token',
+        'limit',
+        'health-checks',
+        'drill',
+        'listed-address',
+        'leader-frontend',
+      ]),
     );
     expect(all.includes('audit-log')).toBe(FLAVOUR === 'openbao');
     expect(requests).toBeLessThanOrEqual(30);
@@ -102,9 +109,19 @@ describe(`quorate edge check, before three peers of ${SERVER}`, () => {
     expect([ended.status, errorCode(ended)]).toEqual([1, 'file-missing']);
   });
 
-  it('finds a proxy that does not say who comes', async () => {
-    await edge.haproxy.stop();
-    await startHaproxy(edge.config.replaceAll(' send-proxy-v2', '').replace(' check-send-proxy', ''));
-    expect(await check()).toMatchObject({ status: 5, faults: ['client-address'] });
+  it('claims nothing about the client address or the firewall on a proxy', async () => {
+    const config = await readFile(join(edge.folder, 'quorate.yaml'), 'utf8');
+    await writeFile(join(edge.folder, 'on-proxy.yaml'), config.replace('127.0.0.9', '127.0.0.1'));
+    const { status, all, untested } = await check('--config', 'on-proxy.yaml');
+    expect([status, all.includes('client-address'), all.includes('server')]).toEqual([0, false, false]);
+    expect(untested).toEqual(expect.arrayContaining(['client-address', 'servers']));
+  });
+
+  it("fails where quorate.yaml has the servers' own addresses", async () => {
+    const own = await readFile(live().cluster.configFile, 'utf8');
+    const config = `${own.replace('ca.pem', live().cluster.caFile)}edge:\n  rehearsal: { proxies: [127.0.0.1] }\n`;
+    await writeFile(join(edge.folder, 'direct.yaml'), config);
+    const { status, faults, all } = await check('--config', 'direct.yaml');
+    expect([status, faults.includes('doors'), all.includes('door')]).toEqual([5, true, false]);
   });
 });

@@ -11,7 +11,7 @@ import { temporaryFolder } from '../support/cluster.ts';
 import { codeOf } from '../support/errors.ts';
 
 const PEERS = ['a', 'b'].map((name, index) => ({ name, address: `https://10.0.0.${index + 1}:8200` }));
-const DOORS = PEERS.map(({ name }, index) => ({ name, address: `https://edge.example:${8201 + index}` }));
+const FRONTENDS = PEERS.map(({ name }, index) => ({ name, address: `https://edge.example:${8201 + index}` }));
 const SERVERS = { a: { address: '10.0.0.1' }, b: { address: 'b.example', port: 9000 } };
 
 async function edgeOf(
@@ -31,30 +31,30 @@ async function edgeOf(
 describe('an edge', () => {
   it('has safe defaults where quorate.yaml says nothing of it', async () => {
     const edge = await edgeOf(undefined);
-    expect(edge.leader).toBe(':8200');
-    expect(edge.doors).toMatchObject([
+    expect(edge.leaderPort).toBe(8200);
+    expect(edge.frontends).toMatchObject([
       { peer: 'a', bind: ':8201', host: '10.0.0.1', port: 8210, ownPort: 8200 },
       { peer: 'b', bind: ':8202', host: '10.0.0.2', port: 8210, ownPort: 8200 },
     ]);
-    expect(listenerStanza(edge.doors[0]!, edge)).toContain('proxy_protocol_authorized_addrs = "192.0.2.1"');
+    expect(listenerStanza(edge.frontends[0]!, edge)).toContain('proxy_protocol_authorized_addrs = "192.0.2.1"');
     expect(quotaWrites(edge).map(({ data }) => data['path'])).toEqual([undefined, '', 'team/auth/approle']);
   });
 
-  it('has the doors that the addresses of the peers name, before the servers that it describes', async () => {
-    const edge = await edgeOf({ servers: SERVERS, proxies: ['10.0.0.8', '10.0.0.9'] }, DOORS);
-    expect(edge.doors.map(({ bind, host, port }) => [bind, host, port])).toEqual([
+  it('has the frontends that the addresses of the peers name, before the servers that it describes', async () => {
+    const edge = await edgeOf({ servers: SERVERS, proxies: ['10.0.0.8', '10.0.0.9'] }, FRONTENDS);
+    expect(edge.frontends.map(({ bind, host, port }) => [bind, host, port])).toEqual([
       [':8201', '10.0.0.1', 8210],
       [':8202', 'b.example', 9000],
     ]);
-    expect(listenerStanza(edge.doors[1]!, edge)).toContain('address         = "0.0.0.0:9000"');
+    expect(listenerStanza(edge.frontends[1]!, edge)).toContain('address         = "0.0.0.0:9000"');
     // Each proxy has an address of its own.
     expect(haproxyConfig(edge)).not.toContain('source ');
   });
 
-  it('has doors by their addresses where all are on one port, and then none for the leader', async () => {
-    const doors = PEERS.map(({ name }) => ({ name, address: `https://${name}.example:8200` }));
-    const edge = await edgeOf({ servers: SERVERS }, doors);
-    expect([edge.leader, edge.doors.map(({ bind }) => bind)]).toEqual([
+  it('has frontends by their addresses where all are on one port, and then none for the leader', async () => {
+    const frontends = PEERS.map(({ name }) => ({ name, address: `https://${name}.example:8200` }));
+    const edge = await edgeOf({ servers: SERVERS }, frontends);
+    expect([edge.leaderPort, edge.frontends.map(({ bind }) => bind)]).toEqual([
       undefined,
       ['a.example:8200', 'b.example:8200'],
     ]);
@@ -78,7 +78,7 @@ describe('an edge', () => {
     });
   });
 
-  it('has a door at which TLS ends, where that is wanted, for what this cluster uses', async () => {
+  it('has a frontend at which TLS ends, where that is wanted, for what this cluster uses', async () => {
     const clients = { paths: ['kv/data/app/*'] };
     const edge = await edgeOf({ clients, limits: { logins: { paths: ['auth/approle'] } } });
     const config = haproxyConfig(edge);
@@ -86,7 +86,7 @@ describe('an edge', () => {
     const allowed = config.split('\n').flatMap((line) => /^ {2}acl allowed (.*)$/.exec(line)?.[1] ?? []);
     expect(allowed).toEqual(expect.arrayContaining(['path_beg /v1/kv/data/app/', 'path_beg /v1/auth/approle/login']));
     expect(allowed.filter((rule) => /unseal|raw|rotate|policies/.test(rule))).toEqual([]);
-    expect(listenerStanza(edge.doors[0]!, edge)).toContain('x_forwarded_for_reject_not_present    = true');
+    expect(listenerStanza(edge.frontends[0]!, edge)).toContain('x_forwarded_for_reject_not_present    = true');
     expect(haproxyConfig(await edgeOf({}))).not.toContain('mode http');
   });
 
@@ -98,13 +98,13 @@ describe('an edge', () => {
 
   it.each([
     ['a peer without TLS', {}, [{ name: 'a', address: 'http://10.0.0.1:8200' }]],
-    ['a server that is no peer', { servers: { ...SERVERS, c: { address: 'c' } } }, DOORS],
-    ['a peer without its server', { servers: { a: SERVERS.a } }, DOORS],
-    ["the leader's door on a peer's port", { 'servers': SERVERS, 'leader-port': 8201 }, DOORS],
+    ['a server that is no peer', { servers: { ...SERVERS, c: { address: 'c' } } }, FRONTENDS],
+    ['a peer without its server', { servers: { a: SERVERS.a } }, FRONTENDS],
+    ["the leader's frontend on a peer's port", { 'servers': SERVERS, 'leader-port': 8201 }, FRONTENDS],
     [
       'two servers on one host whose listeners clash',
       { servers: { a: { address: 'c', port: 9000 }, b: { 'address': 'c', 'port': 9010, 'own-port': 9001 } } },
-      DOORS,
+      FRONTENDS,
     ],
   ])('refuses %s', async (_, given, peers) => {
     expect(await codeOf(edgeOf(given, peers))).toBe('usage');

@@ -19,7 +19,7 @@ import { waitUntil } from '../support/wait.ts';
 describe(`an edge at layer 4 before three peers of ${SERVER}`, () => {
   const live = sharedCluster({ voters: true });
   let edge: LiveEdge;
-  const door = (index: number) => ({ address: edge.doors[index] ?? '', caFile: live().cluster.caFile });
+  const frontend = (index: number) => ({ address: edge.frontends[index] ?? '', caFile: live().cluster.caFile });
   const leader = () => ({ address: edge.leader, caFile: live().cluster.caFile });
 
   beforeAll(async () => {
@@ -30,14 +30,14 @@ describe(`an edge at layer 4 before three peers of ${SERVER}`, () => {
     edge = await putEdgeBefore(live(), { networks, limits: { connections: 5, logins: { 'per-node': 1 } } });
   });
 
-  it("leads to each peer by a door of its own, with the peer's own certificate, and to the leader", async () => {
+  it("leads to each peer by a frontend of its own, with the peer's own certificate, and to the leader", async () => {
     const own = await Promise.all(
-      edge.doors.map((_, index) => callFrom('127.0.0.5', door(index), 'GET', 'sys/leader')),
+      edge.frontends.map((_, index) => callFrom('127.0.0.5', frontend(index), 'GET', 'sys/leader')),
     );
     const leads = own.map(({ body }) => at(body, 'is_self'));
     expect(leads.indexOf(true)).toBe(await leaderIndex(live().cluster));
     expect(leads.filter((one) => one === true)).toHaveLength(1);
-    await waitUntil('the door of the leader is open', async () =>
+    await waitUntil('the frontend of the leader is open', async () =>
       callFrom('127.0.0.5', leader(), 'GET', 'sys/leader').then(
         ({ body }) => at(body, 'is_self') === true,
         () => false,
@@ -58,9 +58,9 @@ describe(`an edge at layer 4 before three peers of ${SERVER}`, () => {
     });
     for (const [from, to] of [
       ['127.0.0.6', leader()],
-      ['127.0.3.4', door(0)],
-      ['127.0.3.5', door(1)],
-      ['127.0.3.6', door(2)],
+      ['127.0.3.4', frontend(0)],
+      ['127.0.3.5', frontend(1)],
+      ['127.0.3.6', frontend(2)],
     ] as const) {
       expect((await callFrom(from, to, 'POST', path, { token, body })).status).toBe(204);
     }
@@ -79,7 +79,7 @@ describe(`an edge at layer 4 before three peers of ${SERVER}`, () => {
 
   it('refuses an address that connects more often than its nodes would, and no other', async () => {
     const ask = (from: string) =>
-      callFrom(from, door(0), 'GET', 'sys/health').then(
+      callFrom(from, frontend(0), 'GET', 'sys/health').then(
         () => 'answered',
         () => 'refused',
       );
@@ -88,9 +88,9 @@ describe(`an edge at layer 4 before three peers of ${SERVER}`, () => {
       for (let count = 0; count < 40; count += 1) answers.push(await ask(from));
       return answers;
     };
-    const [strict, wide] = await Promise.all([seen('127.0.7.1'), seen('127.0.0.8')]);
+    const [strict, wide, unknown] = await Promise.all([seen('127.0.7.1'), seen('127.0.0.8'), seen('127.0.8.1')]);
     // Five of its one node, and twenty.
-    expect(strict.indexOf('refused')).toBe(25);
+    expect([strict.indexOf('refused'), unknown.indexOf('refused')]).toEqual([25, 25]);
     expect(wide).not.toContain('refused');
     expect(await ask('127.0.7.2')).toBe('answered');
     await waitUntil('it is let in again, though it never stops trying', async () => {
@@ -98,7 +98,7 @@ describe(`an edge at layer 4 before three peers of ${SERVER}`, () => {
     });
   });
 
-  it('has rate limits that the servers take, and that count an address', async () => {
+  it('has quotas that count each address, at the rate of the largest network', async () => {
     const token = live().rootToken;
     const mounted = await callFrom('127.0.0.5', leader(), 'POST', 'sys/auth/approle', {
       token,
@@ -106,7 +106,9 @@ describe(`an edge at layer 4 before three peers of ${SERVER}`, () => {
     });
     expect(mounted.status).toBe(204);
     const logins = { name: 'logins', perNode: 1, paths: ['auth/approle'] } as const;
-    for (const { path, data } of quotaWrites({ ...edge.edge, networks: [], otherNodes: 3, classes: [logins] })) {
+    // The addresses below are outside this network, and get its rate all the same: docs/edge.md says so.
+    const networks = [{ network: '198.51.100.0/24', nodes: 3 }];
+    for (const { path, data } of quotaWrites({ ...edge.edge, networks, classes: [logins] })) {
       const written = await callFrom('127.0.0.5', leader(), 'POST', path, { token, body: data });
       expect([path, written.status]).toEqual([path, 204]);
     }
@@ -123,7 +125,7 @@ describe(`an edge at layer 4 before three peers of ${SERVER}`, () => {
   it('lets a drill of all custodians through', async () => {
     const roster = await rosterOf(live(), ['Alice', 'Bo', 'Cleo']);
     const peers = live().cluster.peers.map(({ name }, index) =>
-      connectPeer({ name, address: edge.doors[index] ?? '', ca: live().cluster.caFile }),
+      connectPeer({ name, address: edge.frontends[index] ?? '', ca: live().cluster.caFile }),
     );
     const ceremony = await prepareRotation({ live: live(), script: { ceremony: 'drill' }, roster, peers });
     const { folder, signers } = await ceremony.start();
@@ -131,14 +133,14 @@ describe(`an edge at layer 4 before three peers of ${SERVER}`, () => {
     for (const peer of peers) peer.close();
   });
 
-  it('lets people unseal a peer through its door', async () => {
+  it('lets people unseal a peer through its frontend', async () => {
     const { cluster, shares, threshold } = live();
     await cluster.restart(1);
     for (const key of shares.slice(0, threshold)) {
-      expect((await callFrom('127.0.0.5', door(1), 'PUT', 'sys/unseal', { body: { key } })).status).toBe(200);
+      expect((await callFrom('127.0.0.5', frontend(1), 'PUT', 'sys/unseal', { body: { key } })).status).toBe(200);
     }
     await waitUntil('the peer is unsealed', async () => {
-      const { body } = await callFrom('127.0.0.5', door(1), 'GET', 'sys/seal-status');
+      const { body } = await callFrom('127.0.0.5', frontend(1), 'GET', 'sys/seal-status');
       return at(body, 'sealed') === false;
     });
     const status = await quorate(['status', '--format', 'json'], { cwd: edge.folder });

@@ -22,13 +22,13 @@ const [LISTED, ABROAD, OWN, OTHER] = ['127.1.0.1', '127.2.0.1', '127.3.0.1', '12
 describe('quorate edge refresh', () => {
   let folder: string;
   let haproxy: TestHaproxy;
-  let door: number;
+  let frontend: number;
   const inFolder = (name: string): string => join(folder, name);
 
   beforeAll(async () => {
     folder = await temporaryFolder();
     const [port = 0, behind = 0, leader = 0] = await freePorts(3);
-    door = port;
+    frontend = port;
     const { peers } = await makeCertificates(['server']);
     const server = createTls({ cert: peers[0]?.certificate, key: peers[0]?.key.exposeText() });
     server.on('tlsClientError', () => undefined);
@@ -63,7 +63,7 @@ describe('quorate edge refresh', () => {
   };
   const letIn = async () => {
     const all = [LISTED, ABROAD, OWN, OTHER];
-    const seen = await Promise.all(all.map((from) => greets('127.0.0.1', door, { from })));
+    const seen = await Promise.all(all.map((from) => greets('127.0.0.1', frontend, { from })));
     return all.filter((_, index) => seen[index] === 'greets');
   };
 
@@ -73,7 +73,7 @@ describe('quorate edge refresh', () => {
     await writeFile(inFolder('countries.mmdb'), countryDatabase({ '127.2.0.0/16': 'XA', '127.4.0.0/16': 'XB' }));
     expect(await run()).toEqual({ status: 0, faults: [] });
     expect(await letIn()).toEqual([OWN, OTHER]);
-    expect(await greets('127.0.0.1', door, { from: '127.0.0.254' })).toBe('closes');
+    expect(await greets('127.0.0.1', frontend, { from: '127.0.0.254' })).toBe('closes');
   });
 
   it('goes on with what a broken list said last, and names it', async () => {

@@ -79,8 +79,19 @@ export async function initialisedCluster(options: InitOptions = {}): Promise<Liv
   await Promise.all(cluster.peers.slice(1).map((_, index) => letJoin(cluster, index + 1)));
   await unsealAll(live);
   if (options.voters ?? false) await waitForVoters(live);
+  await prepareCluster?.(live);
   if (!(options.unsealed ?? true)) await reseal(live);
   return live;
+}
+
+let prepareCluster: ((live: LiveCluster) => Promise<void>) | undefined;
+atEnd(() => {
+  prepareCluster = undefined;
+});
+
+/** Runs `prepare` for each cluster that `initialisedCluster` starts in this test file. */
+export function onEachCluster(prepare: (live: LiveCluster) => Promise<void>): void {
+  prepareCluster = prepare;
 }
 
 /** A cluster of which the first peer is initialised, and all are sealed. */

@@ -1,10 +1,12 @@
-import { appendFile, writeFile } from 'node:fs/promises';
+import { appendFile, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { loadConfig } from '../../src/config/config.ts';
+import { defined } from '../../src/core/defined.ts';
 import { renderYaml } from '../../src/core/documents/document.ts';
-import { describeEdge, type Edge } from '../../src/edge/edge.ts';
+import { describeEdge, type Edge, type PeerFrontend } from '../../src/edge/edge.ts';
 import { haproxyConfig } from '../../src/edge/haproxy.ts';
 import { listenerStanza } from '../../src/edge/listeners.ts';
+import { makeCertificates } from '../../src/rehearsal/certificates.ts';
 import { freePorts } from '../../src/rehearsal/ports.ts';
 import { type LiveCluster, temporaryFolder, unsealAll, waitForVoters } from './cluster.ts';
 import { startHaproxy, type TestHaproxy } from './haproxy.ts';
@@ -13,15 +15,21 @@ import { startHaproxy, type TestHaproxy } from './haproxy.ts';
 const PROXY = '127.0.0.9';
 
 export interface LiveEdge {
-  /** Where `quorate.yaml` is, which knows the peers by their doors. */
+  /** Where `quorate.yaml` is, which knows the peers by their frontends. */
   readonly folder: string;
   readonly edge: Edge;
   /** What its proxy runs with. */
   readonly config: string;
   readonly haproxy: TestHaproxy;
   /** By peer, and that of the leader. */
-  readonly doors: readonly string[];
+  readonly frontends: readonly string[];
   readonly leader: string;
+}
+
+interface EdgeOptions {
+  /** The `wallets` of `quorate.yaml`. The cluster's name is `prod`. */
+  readonly wallets?: object;
+  readonly renderListeners?: (frontend: PeerFrontend, edge: Edge) => string | Promise<string>;
 }
 
 /**
@@ -31,23 +39,23 @@ export interface LiveEdge {
 export async function putEdgeBefore(
   live: LiveCluster,
   given: Readonly<Record<string, unknown>> = {},
-  more: Readonly<Record<string, unknown>> = {},
+  { wallets, renderListeners = listenerStanza }: EdgeOptions = {},
 ): Promise<LiveEdge> {
   const { peers, caFile } = live.cluster;
   const folder = await temporaryFolder();
   const ports = await freePorts(1 + 3 * peers.length);
   const [leaderPort = 0, ...others] = ports;
-  const doors = others.slice(0, peers.length).map((port) => `https://127.0.0.1:${port}`);
+  const frontends = others.slice(0, peers.length).map((port) => `https://127.0.0.1:${port}`);
   const listeners = others.slice(peers.length, 2 * peers.length);
   const clientsPorts = others.slice(2 * peers.length);
   const config = {
     clusters: {
       prod: {
-        peers: peers.map(({ name }, index) => ({ name, 'address': doors[index], 'server-name': 'localhost' })),
+        peers: peers.map(({ name }, index) => ({ name, 'address': frontends[index], 'server-name': 'localhost' })),
         ca: caFile,
-        ...more,
       },
     },
+    ...defined({ wallets }),
     edge: {
       prod: {
         'proxies': [PROXY],
@@ -72,13 +80,60 @@ export async function putEdgeBefore(
   const edge = describeEdge(read, 'prod', cluster);
   // A peer that becomes a voter while all restart can cost them their leader for a long time.
   if (peers.length > 1) await waitForVoters(live);
-  for (const [index, door] of edge.doors.entries()) {
-    await appendFile(join(peers[index]?.folder ?? '', 'server.hcl'), listenerStanza(door, edge));
+  for (const [index, frontend] of edge.frontends.entries()) {
+    await appendFile(join(peers[index]?.folder ?? '', 'server.hcl'), await renderListeners(frontend, edge));
     await live.cluster.restart(index);
   }
   await unsealAll(live);
   if (peers.length > 1) await waitForVoters(live);
   const text = haproxyConfig(edge);
   const haproxy = await startHaproxy(text);
-  return { folder, edge, config: text, haproxy, doors, leader: `https://127.0.0.1:${leaderPort}` };
+  return { folder, edge, config: text, haproxy, frontends, leader: `https://127.0.0.1:${leaderPort}` };
+}
+
+interface ClientsFrontend {
+  /** The `clients` of an edge in `quorate.yaml`, without `paths`. */
+  readonly settings: Readonly<Record<string, unknown>>;
+  readonly address: string;
+  /** The variables with a client certificate that the frontend accepts. */
+  readonly env: Readonly<Record<'BAO_CLIENT_CERT' | 'BAO_CLIENT_KEY', string>>;
+}
+
+/** Creates the files of a `clients` frontend. Its own certificate is the first peer's, which the cluster's CA issued. */
+export async function prepareClientsFrontend({ cluster }: LiveCluster): Promise<ClientsFrontend> {
+  const folder = await temporaryFolder();
+  const write = async (name: string, ...parts: readonly (string | undefined)[]): Promise<string> => {
+    await writeFile(join(folder, name), parts.join(''), { mode: 0o600 });
+    return join(folder, name);
+  };
+  const [clients, proxies] = [await makeCertificates(['client']), await makeCertificates(['proxy'])];
+  const [[client], [proxy], [peer]] = [clients.peers, proxies.peers, cluster.peers];
+  const own = await Promise.all([peer?.certificateFile, peer?.keyFile].map((file = '') => readFile(file, 'utf8')));
+  const [port = 0] = await freePorts(1);
+  return {
+    address: `https://127.0.0.1:${port}`,
+    settings: {
+      port,
+      'certificate': await write('edge.pem', ...own),
+      'authority': await write('clients-ca.pem', clients.ca),
+      'servers-authority': cluster.caFile,
+      'proxy-certificate': await write('proxy.pem', proxy?.certificate, proxy?.key.exposeText()),
+      'proxies-authority': await write('proxies-ca.pem', proxies.ca),
+    },
+    env: {
+      BAO_CLIENT_CERT: await write('client.pem', client?.certificate),
+      BAO_CLIENT_KEY: await write('client.key', client?.key.exposeText()),
+    },
+  };
+}
+
+/** Imitates the servers' firewall: `quorate.yaml` gets ports for them on which nothing listens. */
+export async function hideServers({ folder, edge }: LiveEdge): Promise<void> {
+  const file = join(folder, 'quorate.yaml');
+  const ports = [...(await freePorts(3 * edge.frontends.length))];
+  const text = await readFile(file, 'utf8');
+  await writeFile(
+    file,
+    text.replaceAll(/^( {8}(?:own-|clients-)?port: )\d+$/gm, (_, key: string) => `${key}${String(ports.pop())}`),
+  );
 }

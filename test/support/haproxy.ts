@@ -17,6 +17,8 @@ export interface TestHaproxy {
   readonly folder: string;
   /** Its runtime API. */
   readonly socket: string;
+  /** How many connections its frontends have accepted. */
+  accepted(): Promise<number>;
   /** How many connections it has refused by a rule. */
   refused(): Promise<number>;
   stop(): Promise<void>;
@@ -33,6 +35,8 @@ export async function startHaproxy(config: string): Promise<TestHaproxy> {
     .replaceAll('/run/haproxy/admin.sock', socket)
     .replaceAll('/etc/haproxy/quorate', folder)
     .replace(/^ {2}log \/dev\/log.*$/m, `  log ${join(folder, 'log')} local0`)
+    // The first health checks would be spread over a second.
+    .replace(/^global$/m, 'global\n  max-spread-checks 1ms')
     .replace(/^ {2}(?:user|group|chroot) .*\n/gm, '');
   await writeFile(file, `${placed}\n`);
   await writeFile(join(folder, 'refused.map'), refusedText(new Map([[TRIAL, [TRIAL_ADDRESS]]])));
@@ -42,13 +46,20 @@ export async function startHaproxy(config: string): Promise<TestHaproxy> {
   // Until then it takes each server for a good one. Its socket is there before it answers.
   await waitUntil('HAProxy has checked the servers', async () => {
     const checks = await column(socket, 'check_status').catch(() => undefined);
-    return checks?.includes('INI') === false;
+    // A check that is in progress has a star before its status.
+    return checks?.some((status) => status.endsWith('INI')) === false;
   });
-  return { folder, socket, refused: () => refusedBy(socket), stop: () => endServer(child, ['SIGTERM']) };
+  return {
+    folder,
+    socket,
+    accepted: () => sumColumn(socket, 'conn_tot'),
+    refused: () => sumColumn(socket, 'dcon'),
+    stop: () => endServer(child, ['SIGTERM']),
+  };
 }
 
-async function refusedBy(path: string): Promise<number> {
-  return (await column(path, 'dcon')).reduce((sum, value) => sum + Number(value), 0);
+async function sumColumn(path: string, name: string): Promise<number> {
+  return (await column(path, name)).reduce((sum, value) => sum + Number(value), 0);
 }
 
 /** A column of HAProxy's statistics, which are a table with commas. */

@@ -16,9 +16,9 @@ interface KvServer {
 }
 
 /** Makes a KV store of version 2, which answers only a moment later. */
-export async function mountKv({ cluster, rootToken: token }: LiveCluster, mount: string): Promise<void> {
+export async function mountKv({ cluster, rootToken: token }: LiveCluster, mount: string, peer = 0): Promise<void> {
   const write = (path: string, body: unknown): Promise<HttpReply> =>
-    callPeer(cluster, 0, 'POST', path, { token, body });
+    callPeer(cluster, peer, 'POST', path, { token, body });
   const made = await write(`sys/mounts/${mount}`, { type: 'kv', options: { version: '2' } });
   if (made.status !== 204) throw new Error(`${mount} was not made: ${JSON.stringify(made.body)}`);
   await waitUntil(

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { PassThrough, type Writable } from 'node:stream';
 import type { Streams } from '../../src/cli/context.ts';
 import { atEnd } from './at-end.ts';
+import { routeCommand } from './edge-routes.ts';
 import { RUN_MARK } from './run-mark.ts';
 import { waitUntil } from './wait.ts';
 
@@ -48,13 +49,14 @@ atEnd(() => {
 });
 
 /** Starts `quorate ARGS` as a process of its own, without a terminal. */
-export function startQuorate(args: readonly string[], options: QuorateOptions): Running {
+export function startQuorate(given: readonly string[], options: QuorateOptions): Running {
+  const { args, env } = routeCommand(given, options.cwd, options.env);
   const { PATH = '', HOME = '' } = process.env;
   const pipes = Array.from({ length: options.pipes ?? 0 }, () => 'pipe' as const);
   const [command, first] = options.launcher === true ? [LAUNCHER, []] : [process.execPath, PROGRAM];
   const child = spawn(command, [...first, ...args], {
     cwd: options.cwd,
-    env: { PATH, HOME, ...RUN_MARK, ...options.env },
+    env: { PATH, HOME, ...RUN_MARK, ...env },
     stdio: ['pipe', 'pipe', 'pipe', ...pipes],
   });
   running.push(child);
@@ -90,7 +92,8 @@ export async function untilSaid({ child }: Running, text: string): Promise<void>
 }
 
 /** Runs it in this process, which takes a fraction of the time: for what kills nothing. */
-export async function quorateHere(args: readonly string[], { cwd, env = {} }: QuorateOptions): Promise<Ended> {
+export async function quorateHere(given: readonly string[], { cwd, env: variables }: QuorateOptions): Promise<Ended> {
+  const { args, env } = routeCommand(given, cwd, variables);
   const { main } = await import('../../src/cli/command-table.ts');
   const { PATH = '', HOME = '' } = process.env;
   const [stdin, stdout, stderr] = [new PassThrough(), new PassThrough(), new PassThrough()];

@@ -5,16 +5,23 @@ import { defined } from '../../core/defined.ts';
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { findingLines } from '../../cli/finding-lines.ts';
+import type { Paint } from '../../cli/terminal/terminal.ts';
+import type { ClusterConfig } from '../../config/config.ts';
 import { EXIT, QuorateError } from '../../core/errors.ts';
 import { fileError } from '../../core/files/file-faults.ts';
 import { linesOf } from '../../core/files/lines.ts';
-import { hasFault } from '../../core/finding.ts';
+import { type Finding, hasFault } from '../../core/finding.ts';
+import { counted, hangingLines, wrapLines } from '../../core/layout.ts';
 import { parseAddress } from '../../vault/address.ts';
+import { type Environment, readPathVariable } from '../../vault/environment.ts';
+import type { PeerSettings } from '../../vault/settings.ts';
+import { checkEdge } from '../check/check-edge.ts';
+import type { ClientCertificate } from '../check/input.ts';
+import type { Untested } from '../check/report.ts';
 import { describeEdge } from '../edge.ts';
-import { examineEdge } from '../examine.ts';
 import { reach } from '../reach.ts';
 
-/** `quorate edge check`: whether the edge of a cluster does what it should, as seen from here; 5 when it does not. */
+/** `quorate edge check`: tests a cluster's edge from this machine, and lists the aspects it could not test. */
 export const command = defineCommand({
   options: {
     'cluster': clusterOptions.cluster,
@@ -29,7 +36,7 @@ export const command = defineCommand({
   examples: [
     {
       command: 'quorate edge check',
-      text: "from a machine that is no proxy, with an administrator's token; exit 5 when something is wrong",
+      text: "from a machine that is not a proxy, with an administrator's token; exit 5 when something is wrong",
     },
     {
       command: 'quorate edge check --login cert,role=erin,certificate=erin.pem,key=erin.key --format json',
@@ -58,27 +65,68 @@ export const command = defineCommand({
     const auditLogs = files.map((file) => () => linesOf(file));
     const { session } = await context.atLeader(peers, (peer) => context.login(peer, auth));
     const { host, port } = parseAddress(session.peer.address);
-    const door = await reach(host, port);
-    const ownAddress = values.from ?? (door.taken ? door.from : undefined);
+    const frontend = await reach(host, port);
+    const ownAddress = values.from ?? (frontend.taken ? frontend.from : undefined);
     if (ownAddress === undefined) throw new QuorateError('server-unreachable', `${session.peer.name} is gone again`);
+    const certificate =
+      edge.clients === undefined ? undefined : chooseCertificate(context.env, described, session.peer.settings);
     // Not as a cluster's login, which sends more requests than are counted here.
     const here = session.at(session.peer);
-    const { findings, requests } = await context.output
-      .progress('looking at the edge', () =>
-        examineEdge({ edge, peers, ownAddress, auditLogs, signal: context.signal, session: here }),
+    const { findings, untested, requests } = await context.output
+      .progress('checking the edge', () =>
+        checkEdge({ edge, peers, ownAddress, certificate, auditLogs, signal: context.signal, session: here }),
       )
       .finally(() => {
         here.close();
       });
-    const isBad = hasFault(findings);
     const { paint } = context.output;
-    context.output.result({ cluster: name, findings, requests }, () => [
-      ...findingLines(findings, paint),
-      '',
-      isBad
-        ? paint.bad(`The edge of ${name} does not hold.`)
-        : paint.good(`The edge of ${name} holds, seen from here.`),
-    ]);
-    return isBad ? EXIT.unverified : EXIT.done;
+    context.output.result({ cluster: name, findings, untested, requests }, () =>
+      reportLines(name, findings, untested, paint),
+    );
+    return hasFault(findings) ? EXIT.unverified : EXIT.done;
   },
 });
+
+/** The variables come first, so that an administrator can log in with one certificate and test with a program's. */
+function chooseCertificate(
+  env: Environment,
+  cluster: ClusterConfig,
+  login: PeerSettings,
+): ClientCertificate | undefined {
+  const sources = [
+    { clientCertificate: readPathVariable(env, 'CLIENT_CERT'), clientKey: readPathVariable(env, 'CLIENT_KEY') },
+    { clientCertificate: cluster['client-certificate'], clientKey: cluster['client-key'] },
+    login,
+  ];
+  const source = sources.find(({ clientCertificate, clientKey }) => (clientCertificate ?? clientKey) !== undefined);
+  if (source === undefined) return undefined;
+  const { clientCertificate, clientKey } = source;
+  return { ...defined({ clientCertificate, clientKey }), isFromLogin: source === login };
+}
+
+function reportLines(
+  cluster: string,
+  findings: readonly Finding[],
+  untested: readonly Untested[],
+  paint: Paint,
+): readonly string[] {
+  // The JSON keeps the released warnings about skipped tests. Here they would appear twice.
+  const shown = findings.filter(({ level, code }) => level !== 'warning' || !untested.some((one) => one.code === code));
+  const count = (level: Finding['level']): number => shown.filter((finding) => finding.level === level).length;
+  const isBad = hasFault(findings);
+  const counts = [
+    `${count('ok')} passed`,
+    `${count('fault')} failed`,
+    ...(count('warning') === 0 ? [] : [counted(count('warning'), 'warning', 'warnings')]),
+    `${untested.length} untested`,
+  ];
+  const verdict = isBad ? `The edge of ${cluster} does not hold` : `No fault found in the edge of ${cluster}`;
+  return [
+    ...findingLines(shown, paint),
+    '',
+    'Not tested:',
+    ...untested.flatMap(({ text, hint }) => hangingLines('  - ', hint === undefined ? text : `${text}. ${hint}`)),
+    '',
+    ...wrapLines(`${verdict}: ${counts.join(', ')}.`).map((line) => (isBad ? paint.bad(line) : paint.good(line))),
+  ];
+}

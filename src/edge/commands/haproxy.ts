@@ -41,8 +41,8 @@ export const command = defineCommand({
         `no proxy is let in yet: write their addresses, as the servers see them, into quorate.yaml (edge: ${name}: proxies)`,
       );
     }
-    const listeners = new Set(edge.doors.map(({ host, port }) => endpoint(host, port)));
-    if (listeners.size < edge.doors.length) {
+    const listeners = new Set(edge.frontends.map(({ host, port }) => endpoint(host, port)));
+    if (listeners.size < edge.frontends.length) {
       output.warn(
         `some peers have the same address and port for the proxies: give each its own (edge: ${name}: servers)`,
       );
@@ -67,11 +67,14 @@ async function filesOf(edge: Edge): Promise<Readonly<Record<string, string>>> {
   const { renderYaml } = await import('../../core/documents/document.ts');
   const plan = quotaWrites(edge).map((write) => ({ action: 'write', ...write }));
   const policy = serverPolicy(edge);
-  const comment = 'For quorate root-token --plan. Each peer counts by itself, and each client address.';
+  const comment =
+    'For quorate root-token --plan. Each peer counts each client address separately.\nEvery address gets the rate of the network with the most nodes.';
   return {
     'haproxy.cfg': haproxyConfig(edge),
     ...(edge.refuses ? { 'refused.map': refusedText(new Map([[TRIAL, [TRIAL_ADDRESS]]])) } : {}),
-    ...Object.fromEntries(edge.doors.map((door) => [`listener-${door.peer}.hcl`, listenerStanza(door, edge)])),
+    ...Object.fromEntries(
+      edge.frontends.map((frontend) => [`listener-${frontend.peer}.hcl`, listenerStanza(frontend, edge)]),
+    ),
     'quotas.yaml': renderYaml(plan, { comment }),
     ...(policy === undefined ? {} : { 'network-policy.yaml': renderYaml(policy) }),
   };

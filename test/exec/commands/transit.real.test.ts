@@ -7,6 +7,7 @@ import { ELSEWHERE, logInFrom, sharedBench } from '../../support/access.ts';
 import { baoBinary, SERVER } from '../../support/server.ts';
 import { unsealPeer } from '../../support/cluster.ts';
 import { startCuttingProxy } from '../../support/cutting-proxy.ts';
+import { routeCommand } from '../../support/edge-routes.ts';
 import { startForwardProxy } from '../../support/forward-proxy.ts';
 import { at, type HttpReply } from '../../support/http.ts';
 import { isRunning, waitUntilSleeping } from '../../support/processes.ts';
@@ -69,7 +70,7 @@ describe(`exec --transit on ${SERVER}`, () => {
       more,
     );
     expect([ended.status, ended.stdout], ended.stderr).toEqual([7, expect.stringMatching(/^vault:v1:/)]);
-    const env = await environment();
+    const { env } = routeCommand(['exec'], (await shared()).folder, await environment());
     const token = await file('token');
     expect(token).not.toBe(job);
     for (const line of [`VAULT_TOKEN=${token}`, `VAULT_ADDR=${env['BAO_ADDR']}`, `VAULT_CACERT=${env['BAO_CACERT']}`]) {

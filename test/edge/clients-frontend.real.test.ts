@@ -2,6 +2,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
+import { REQUESTS_PER_NODE_MINUTE } from '../../src/edge/quotas.ts';
 import { greets } from '../../src/edge/reach.ts';
 import { makeCertificates } from '../../src/rehearsal/certificates.ts';
 import { freePorts } from '../../src/rehearsal/ports.ts';
@@ -10,23 +11,28 @@ import { callPeer, leaderIndex, sharedCluster, temporaryFolder } from '../suppor
 import { clientOf, type Identity } from '../support/edge-client.ts';
 import { putEdgeBefore } from '../support/edge.ts';
 import { at, type HttpOptions, type HttpReply } from '../support/http.ts';
+import { mountKv } from '../support/kv.ts';
+import { type Ended, errorCode, quorate } from '../support/quorate.ts';
 import { waitUntil } from '../support/wait.ts';
 
-describe('the door for programs, at layer 7', () => {
+describe('the frontend for programs, at layer 7', () => {
   const live = sharedCluster();
   let address: string;
   let caFile: string;
+  let folder: string;
   const identities: Identity[] = [];
 
   beforeAll(async () => {
-    const folder = await temporaryFolder();
-    const { ca, peers } = await makeCertificates(['edge', 'proxy', 'app', 'other']);
+    folder = await temporaryFolder();
+    const { ca, peers } = await makeCertificates(['edge', 'proxy', 'app', 'other', 'third', 'fourth']);
     caFile = join(folder, 'ca.pem');
     await writeFile(caFile, ca);
     for (const { certificate, key } of peers) identities.push({ cert: certificate, key: key.exposeText() });
     const [edge, proxy] = identities;
     await writeFile(join(folder, 'edge.pem'), `${edge?.cert ?? ''}${edge?.key ?? ''}`);
     await writeFile(join(folder, 'proxy.pem'), `${proxy?.cert ?? ''}${proxy?.key ?? ''}`);
+    await writeFile(join(folder, 'app.pem'), identities[2]?.cert ?? '');
+    await writeFile(join(folder, 'app.key'), identities[2]?.key ?? '', { mode: 0o600 });
     const [port = 0] = await freePorts(1);
     address = `https://127.0.0.1:${port}`;
     const token = live().rootToken;
@@ -46,9 +52,10 @@ describe('the door for programs, at layer 7', () => {
         'proxies-authority': caFile,
         'paths': ['kv/data/app/*'],
       },
-      limits: { logins: { 'per-node': 4, 'paths': ['auth/cert'] } },
+      networks: [{ network: '127.0.0.0/24', nodes: 2 }],
+      limits: { connections: 100, logins: { 'per-node': 4, 'paths': ['auth/cert'] } },
     });
-    await waitUntil('the door is open', async () => (await ask('GET', 'sys/health')).status === 200);
+    await waitUntil('the frontend is open', async () => (await ask('GET', 'sys/health')).status === 200);
   });
 
   interface Who {
@@ -93,6 +100,78 @@ describe('the door for programs, at layer 7', () => {
     for (const path of ['kv/data/app/%2e%2e/other', 'kv/data/app//x', 'kv/data/app/%2E./x']) {
       expect([path, (await ask('GET', path, { token })).status]).toEqual([path, 400]);
     }
+  });
+
+  it('lets a program read the metadata of its secrets, and not write them', async () => {
+    const token = live().rootToken;
+    expect((await ask('GET', 'kv/metadata/app/x', { token })).status).toBe(404);
+    const { status, body } = await ask('DELETE', 'kv/metadata/app/x', { token });
+    expect([status, at(body, 'errors', 0)]).toEqual([403, 'the edge does not let this path through']);
+  });
+
+  const run = (...args: readonly string[]): Promise<Ended> => {
+    const tls = { BAO_CACERT: caFile, BAO_CLIENT_CERT: 'app.pem', BAO_CLIENT_KEY: 'app.key' };
+    return quorate(args, { cwd: folder, env: { ...tls, BAO_ADDR: address, BAO_TOKEN: live().rootToken } });
+  };
+
+  it('shows the active node to quorate status', async () => {
+    const { status, stdout, stderr } = await run('status');
+    expect([status, stdout], stderr).toEqual([0, expect.stringContaining('active')]);
+  });
+
+  it("is named in quorate's errors when it refuses a path", async () => {
+    const leader = (await leaderIndex(live().cluster)) ?? 0;
+    await mountKv(live(), 'store', leader);
+    for (const source of [
+      ['--kv', 'store/app'],
+      ['--db', 'read'],
+      ['--read', 'other/secret'],
+    ]) {
+      const ended = await run('exec', ...source, '--', 'true');
+      const said = ended.stderr.replaceAll(/\s+/g, ' ');
+      expect([ended.status, errorCode(ended)], said).toEqual([125, 'edge-refused']);
+      expect(said).toMatch(/clients frontend refused .* not on its allowlist .* clients\.paths/);
+      expect(said).not.toContain('token_bound_cidrs');
+    }
+    const due = await run('secrets', 'due', 'store');
+    expect([due.status, due.stderr.replaceAll(/\s+/g, ' ')]).toEqual([
+      5,
+      expect.stringContaining("not examined: store/ (the edge's clients frontend refuses its path)"),
+    ]);
+  });
+
+  it("gives an address outside all networks one node's logins, however many certificates it has", async () => {
+    const logIn = async (from: string, identity: number): Promise<unknown> => {
+      const { status, body } = await ask(
+        'POST',
+        'auth/cert/login',
+        { body: {} },
+        { from, identity: identities[identity] },
+      );
+      return status === 429 ? at(body, 'errors', 0) : 'admitted';
+    };
+    const admitted = (count: number): readonly string[] => Array.from({ length: count }, () => 'admitted');
+    const answers = async (from: string, certificates: readonly number[]): Promise<readonly unknown[]> => {
+      const all: unknown[] = [];
+      for (const identity of certificates) all.push(await logIn(from, identity));
+      return all;
+    };
+    const refused = 'too many requests from this address';
+    expect(await answers('127.0.1.1', [0, 0, 1, 1, 4])).toEqual([...admitted(4), refused]);
+    // Two nodes stand behind each address of this network.
+    expect(await answers('127.0.0.40', [0, 0, 1, 1, 4, 4, 5, 5, 5])).toEqual([...admitted(8), refused]);
+  });
+
+  it("gives an address outside all networks one node's other requests, and never counts health checks", async () => {
+    const send = clientOf(caFile, identities[2]);
+    const status = async (path: string): Promise<number> =>
+      (await send({ address, from: '127.0.1.2', path, kept: true })).status;
+    let admitted = 0;
+    while (admitted < 2 * REQUESTS_PER_NODE_MINUTE && (await status('sys/leader')) === 200) admitted += 1;
+    // HAProxy estimates a sliding window, so a slow run gets a few more.
+    expect(admitted).toBeGreaterThanOrEqual(REQUESTS_PER_NODE_MINUTE);
+    expect(admitted).toBeLessThan(2 * REQUESTS_PER_NODE_MINUTE);
+    expect(await status('sys/health')).toBe(200);
   });
 
   it('counts the logins of each certificate, not of each address', async () => {

@@ -1,0 +1,155 @@
+import { randomBytes } from 'node:crypto';
+import { isIP } from 'node:net';
+import { assertFault, QuorateError } from '../../core/errors.ts';
+import { fault, type Finding, ok, warning } from '../../core/finding.ts';
+import { retry } from '../../core/retry.ts';
+import { Secret } from '../../core/secret.ts';
+import type { Reply } from '../../vault/peer.ts';
+import { readAuth } from '../../vault/responses.ts';
+import { serverCli } from '../../vault/server-cli.ts';
+import { checkLoggedAddress } from './audit-log.ts';
+import { describeReply, hasStatus } from './frontend-client.ts';
+import { type CheckContext, isOnProxy, type Route } from './input.ts';
+import { REGENERATE_HINT, type Report } from './report.ts';
+
+/** An address that no machine has (RFC 5737). */
+const FOREIGN_ADDRESS = '192.0.2.1';
+const TTL = '60s';
+/** The temporary quota admits the creation of the two bound tokens, and no third one. */
+const QUOTA_REQUESTS = 2;
+/** A standby rejects a new token until it has applied the active node's write. */
+const REPLICATION_TIMEOUT_MS = 5_000;
+
+export const CAPABILITIES_HINT =
+  'The login needs create, update, read and delete on auth/token/roles/*, auth/token/create/* and sys/quotas/*: quorate edge check --login ...';
+
+/**
+ * Checks that the servers see the client's address through every route, and that they enforce quotas. It creates a
+ * token role, a quota for that role alone and two tokens, and deletes them.
+ */
+export async function checkBoundTokens(context: CheckContext, routes: readonly Route[]): Promise<Report> {
+  const { ownAddress, auditLogs, send } = context;
+  const name = `quorate-edge-check-${randomBytes(4).toString('hex')}`;
+  const rolePath = `auth/token/roles/${name}`;
+  const quotaPath = `sys/quotas/rate-limit/${name}`;
+  const createPath = `auth/token/create/${name}`;
+  const tokens: { readonly token: Secret; readonly accessor: string }[] = [];
+  const write = async (path: string, body: unknown): Promise<void> => {
+    const reply = await send('POST', path, body);
+    if (reply.status >= 300) throw writeRefused(path, reply);
+  };
+  const createToken = async (): Promise<Secret | Reply> => {
+    const reply = await send('POST', createPath, { ttl: TTL, policies: ['default'] });
+    const auth = reply.status === 200 ? readAuth(reply.body) : undefined;
+    if (auth === undefined) return reply;
+    const token = Secret.fromText(auth.token);
+    tokens.push({ token, accessor: auth.accessor });
+    return token;
+  };
+  const createBoundToken = async (address: string): Promise<Secret> => {
+    const cidr = `${address}/${isIP(address) === 6 ? '128' : '32'}`;
+    await write(rolePath, { allowed_policies: ['default'], token_bound_cidrs: [cidr], token_type: 'service' });
+    const token = await createToken();
+    if (token instanceof Secret) return token;
+    throw writeRefused(createPath, token);
+  };
+  const findings: Finding[] = [];
+  try {
+    await write(quotaPath, { path: createPath, rate: QUOTA_REQUESTS, interval: TTL });
+    const [own, foreign] = [await createBoundToken(ownAddress), await createBoundToken(FOREIGN_ADDRESS)];
+    const third = await createToken();
+    findings.push(
+      ...(await checkAddresses(context, routes, own, foreign)),
+      !(third instanceof Secret) && third.status === 429
+        ? ok('limit', `after ${QUOTA_REQUESTS} requests a rate limit refuses the third`)
+        : fault('limit', 'a rate limit admits more requests than its rate', REGENERATE_HINT),
+    );
+    if (auditLogs.length > 0) findings.push(await checkLoggedAddress(auditLogs, rolePath, ownAddress));
+  } catch (error) {
+    assertFault(error);
+    findings.push(fault('login', `networks and limits are not proved: ${error.message}`, CAPABILITIES_HINT));
+  } finally {
+    // The token for another address cannot revoke itself. If this fails, both expire after a minute.
+    for (const { token, accessor } of tokens) {
+      token.wipe();
+      await send('POST', 'auth/token/revoke-accessor', { accessor }).catch(() => undefined);
+    }
+    for (const path of [quotaPath, rolePath]) {
+      const reply = await send('DELETE', path).catch(() => undefined);
+      if (reply === undefined || reply.status >= 300) {
+        findings.push(warning('remains', `${path} may still be there`, `${serverCli()} delete ${path}`));
+      }
+    }
+  }
+  if (!isOnProxy(context)) return { findings };
+  // Here the servers see the same address whether or not the proxy passes on the client's.
+  const isVacuous = ({ level, code }: Finding): boolean =>
+    level === 'ok' && ['client-address', 'audit-log'].includes(code);
+  return {
+    findings: findings.filter((finding) => !isVacuous(finding)),
+    untested: [
+      {
+        code: 'client-address',
+        text: "whether the servers see a client's address rather than the proxy's: this machine is a proxy",
+        hint: 'Run the check also from a machine that is not a proxy.',
+      },
+    ],
+  };
+}
+
+const writeRefused = (path: string, reply: Reply): QuorateError =>
+  new QuorateError('denied', `the server answered POST ${path} with ${describeReply(reply)}`);
+
+async function checkAddresses(
+  { ownAddress, signal }: CheckContext,
+  routes: readonly Route[],
+  own: Secret,
+  foreign: Secret,
+): Promise<readonly Finding[]> {
+  const rejections = await Promise.all(
+    routes.map(async (route): Promise<readonly Finding[]> => {
+      const reply = await retry(() => lookUpToken(route, own), {
+        timeoutMs: route.reachesActive ? 0 : REPLICATION_TIMEOUT_MS,
+        firstDelayMs: 100,
+        maxDelayMs: 2_000,
+        retryResult: (result) => !hasStatus(result, 200),
+        signal,
+      });
+      if (hasStatus(reply, 200)) return [];
+      const settings = route.terminatesTls
+        ? "X-Forwarded-For in haproxy.cfg, and the listener's x_forwarded_for_authorized_addrs"
+        : "send-proxy-v2 in haproxy.cfg, and the listener's proxy_protocol_authorized_addrs";
+      const text = `a token bound to this machine's address, ${ownAddress}, does not work through ${route.client.name}: ${describeReply(reply)}`;
+      return [fault('client address', text, `Check ${settings}. Behind NAT, give the public address with --from.`)];
+    }),
+  );
+  const findings = rejections.flat();
+  const isAddressSeen = findings.length === 0 && routes.length > 0;
+  if (isAddressSeen) {
+    const through = routes.length === 1 ? 'one frontend' : `${routes.length} frontends`;
+    findings.push(ok('client address', `the servers see ${ownAddress}, through ${through}`));
+  }
+  // Each refusal is an audit entry, so one route of each kind is enough.
+  const samples = [false, true].flatMap(
+    (terminatesTls) => routes.find((route) => route.reachesActive && route.terminatesTls === terminatesTls) ?? [],
+  );
+  for (const route of samples) {
+    const reply = await lookUpToken(route, foreign);
+    if (hasStatus(reply, 403)) continue;
+    const text = `a token bound to another network is not refused through ${route.client.name}: ${describeReply(reply)}`;
+    return [...findings, fault('bound token', text, REGENERATE_HINT)];
+  }
+  return [
+    ...findings,
+    isAddressSeen && samples.length > 0
+      ? ok('bound token', 'a token bound to another network is refused')
+      : warning('bound token', 'cannot be tested until the errors above are fixed'),
+  ];
+}
+
+/** Where HAProxy terminates TLS, the request claims to come from the foreign address. The servers must not believe it. */
+const lookUpToken = ({ client, terminatesTls }: Route, token: Secret): Promise<Reply | QuorateError> =>
+  client.send('auth/token/lookup-self', {
+    token,
+    headers: terminatesTls ? { 'X-Forwarded-For': FOREIGN_ADDRESS } : {},
+  });

@@ -1,0 +1,76 @@
+import { fault, type Finding } from '../../core/finding.ts';
+import { checkBoundTokens } from './bound-tokens.ts';
+import { checkClientsFrontend } from './clients-frontend.ts';
+import { FrontendClient } from './frontend-client.ts';
+import type { CheckContext, CheckInput } from './input.ts';
+import { checkBlocklist, checkFirewall } from './network-access.ts';
+import { checkQuotas } from './quotas.ts';
+import type { Report, Untested } from './report.ts';
+import { checkLeaderFrontend, checkPeerFrontends } from './tcp-frontends.ts';
+import { listUntestable } from './untested.ts';
+
+interface CheckResult {
+  readonly findings: readonly Finding[];
+  readonly untested: readonly Untested[];
+  readonly requests: number;
+}
+
+/**
+ * Tests an edge from outside, as a client. A test that should have run and could not is a fault. A test that needs
+ * another machine or more input, or that would disturb the cluster, is listed as untested.
+ */
+export async function checkEdge(input: CheckInput): Promise<CheckResult> {
+  const { edge, session, signal } = input;
+  const clients: FrontendClient[] = [];
+  let sessionRequests = 0;
+  const context: CheckContext = {
+    ...input,
+    send(method, path, body) {
+      sessionRequests += 1;
+      return session.request(method, path, body, { signal, impatient: true, repeatable: false });
+    },
+    connect(settings) {
+      const client = new FrontendClient(settings, signal);
+      clients.push(client);
+      return client;
+    },
+  };
+  try {
+    const reports = [
+      ...(edge.isAddressed ? await checkFrontends(context) : [UNADDRESSED]),
+      await checkFirewall(context),
+      await checkQuotas(context),
+    ];
+    return {
+      findings: reports.flatMap(({ findings }) => findings),
+      untested: [...reports.flatMap(({ untested = [] }) => untested), ...listUntestable(input)],
+      requests: clients.reduce((sum, { requests }) => sum + requests, sessionRequests),
+    };
+  } finally {
+    for (const client of clients) client.close();
+  }
+}
+
+async function checkFrontends(context: CheckContext): Promise<readonly Report[]> {
+  const peers = await checkPeerFrontends(context);
+  const reports = [
+    peers,
+    await checkLeaderFrontend(context, peers.active),
+    await checkClientsFrontend(context, peers.active),
+  ];
+  const routes = reports.flatMap((report) => report.routes);
+  return [...reports, await checkBoundTokens(context, routes), await checkBlocklist(context)];
+}
+
+const UNADDRESSED: Report = {
+  findings: [
+    {
+      ...fault(
+        'frontends',
+        "cannot be tested: quorate.yaml has the servers' own addresses, so no request passes through a proxy",
+        "Set the peers' addresses to those of their frontends, and list the servers under edge: servers.",
+      ),
+      code: 'doors',
+    },
+  ],
+};

@@ -1,0 +1,136 @@
+import { defined } from '../../core/defined.ts';
+import { QuorateError } from '../../core/errors.ts';
+import { fault, type Finding, ok } from '../../core/finding.ts';
+import { counted } from '../../core/layout.ts';
+import { EDGE_ERRORS } from '../../vault/edge-refusal.ts';
+import type { Peer, Reply } from '../../vault/peer.ts';
+import { cliVariable } from '../../vault/server-cli.ts';
+import { type Allowlist, buildAllowlist, isListed } from '../allowlist.ts';
+import { endpoint } from '../edge.ts';
+import { greets } from '../reach.ts';
+import { describeReply, type FrontendClient, hasStatus } from './frontend-client.ts';
+import type { CheckContext } from './input.ts';
+import { REGENERATE_HINT, type Untested } from './report.ts';
+import { findProxyHost, findRoutingProblem, type RouteReport } from './tcp-frontends.ts';
+
+/**
+ * Both servers answer this query with 400 before they handle or audit the request. A probe therefore causes no failed
+ * login, and no entry that `quorate watch` or CrowdSec would count.
+ */
+const INVALID_QUERY = '?list=quorate-edge-check';
+const PROBE_NAME = 'quorate-edge-check';
+const UNLISTED_PATHS = [`${PROBE_NAME}/unlisted`, 'sys/unseal', 'sys/raw/core', 'sys/policies/acl/default'];
+/** Ways to leave an allowed prefix. */
+const AMBIGUOUS_PATHS = ['../x', '/x', '%2e%2e/x', '%2Fx', '%5cx'].map((end) => `sys/internal/ui/mounts/${end}`);
+
+/** Checks the layer-7 frontend: without a client certificate, and with one if there is any. */
+export async function checkClientsFrontend(context: CheckContext, active: Peer): Promise<RouteReport> {
+  const { edge, certificate, connect } = context;
+  if (edge.clients === undefined) return { findings: [], routes: [] };
+  const [host, { port }] = [findProxyHost(edge, active), edge.clients];
+  const anonymous = await checkWithoutCertificate(host, port);
+  if (certificate === undefined) {
+    return { findings: [anonymous], untested: [skipFrontend('no client certificate was given')], routes: [] };
+  }
+  // This frontend presents the proxies' certificate, to which a peer's server name and pin do not apply.
+  const { ca, authorities, namespace } = active.settings;
+  const { isFromLogin, ...files } = certificate;
+  const client = connect({
+    name: 'the clients frontend',
+    address: `https://${endpoint(host, port)}`,
+    ...defined({ ca, authorities, namespace }),
+    ...files,
+  });
+  const first = await client.send('sys/health');
+  if (first instanceof QuorateError) {
+    if (first.code.startsWith('file-') || first.code === 'usage') throw first;
+    if (isFromLogin) {
+      const reason = `no connection with the login's certificate (${first.message})`;
+      return { findings: [anonymous], untested: [skipFrontend(reason)], routes: [] };
+    }
+    const hint = `Check that clients.authority issued the client certificate, and that the cluster's ca file includes the CA of clients.certificate. ${REGENERATE_HINT}`;
+    return { findings: [anonymous, fault('clients frontend', first.message, hint)], routes: [] };
+  }
+  const problem = await findRoutingProblem(context, () => client.identify());
+  if (problem !== undefined) {
+    return { findings: [anonymous, fault('clients frontend', problem, REGENERATE_HINT)], routes: [] };
+  }
+  const allowlist = buildAllowlist(edge);
+  return {
+    findings: [
+      anonymous,
+      ok('clients frontend', `reaches the active node with a client certificate, on port ${port}`),
+      await checkAllowedPaths(client, allowlist),
+      await checkRefusedPaths(client, allowlist),
+      await checkCertificateHeader(client),
+    ],
+    routes: [{ client, reachesActive: true, terminatesTls: true }],
+  };
+}
+
+const skipFrontend = (reason: string): Untested => ({
+  code: 'clients-frontend',
+  text: `requests through the clients frontend, its allowlist and its headers: ${reason}`,
+  hint: `Set ${cliVariable('CLIENT_CERT')} and ${cliVariable('CLIENT_KEY')} to a certificate that clients.authority issued.`,
+});
+
+async function checkWithoutCertificate(host: string, port: number): Promise<Finding> {
+  const about = 'client certificate';
+  const greeting = await greets(host, port, { asks: true });
+  if (greeting === 'closes') return ok(about, 'the clients frontend refuses a client without one');
+  const text = greeting === 'greets' ? 'a client without one gets an answer' : `port ${port} does not answer`;
+  return fault(about, text, REGENERATE_HINT);
+}
+
+const samplePath = (pattern: string): string => pattern.replace(/\*$/, PROBE_NAME);
+
+const isRefusedWith = (reply: Reply | QuorateError, text: string): boolean =>
+  !(reply instanceof QuorateError) && reply.errors.includes(text);
+
+async function checkAllowedPaths(client: FrontendClient, { anyMethod, getOnly }: Allowlist): Promise<Finding> {
+  const patterns = [...anyMethod, ...getOnly];
+  const blocked: string[] = [];
+  for (const pattern of patterns) {
+    const reply = await client.send(`${samplePath(pattern)}${INVALID_QUERY}`);
+    // A 429 comes from a limit, and limits apply after the allowlist.
+    const passed =
+      !(reply instanceof QuorateError) &&
+      reply.status < 500 &&
+      ![EDGE_ERRORS.unlistedPath, EDGE_ERRORS.ambiguousPath].some((text) => isRefusedWith(reply, text));
+    if (!passed) blocked.push(pattern);
+  }
+  return blocked.length === 0
+    ? ok('allowed paths', `the clients frontend forwards all ${counted(patterns.length, 'path', 'paths')}`)
+    : fault('allowed paths', `the clients frontend does not forward ${blocked.join(', ')}`, REGENERATE_HINT);
+}
+
+async function checkRefusedPaths(client: FrontendClient, { anyMethod, getOnly }: Allowlist): Promise<Finding> {
+  const unlisted = UNLISTED_PATHS.filter((path) => !isListed([...anyMethod, ...getOnly], path));
+  const probes = [
+    ...unlisted.map((path) => ({ method: 'GET', path, text: EDGE_ERRORS.unlistedPath })),
+    // The servers do not implement TRACE, so this request has no effect if it passes.
+    ...getOnly.map((path) => ({ method: 'TRACE', path: samplePath(path), text: EDGE_ERRORS.unlistedPath })),
+    ...AMBIGUOUS_PATHS.map((path) => ({ method: 'GET', path, text: EDGE_ERRORS.ambiguousPath })),
+  ];
+  const passed: string[] = [];
+  for (const { method, path, text } of probes) {
+    const reply = await client.send(`${path}${INVALID_QUERY}`, { method });
+    if (!isRefusedWith(reply, text)) passed.push(`${method} ${path}`);
+  }
+  return passed.length === 0
+    ? ok('refused paths', `the clients frontend refuses ${probes.length} samples of unlisted and ambiguous requests`)
+    : fault('refused paths', `the clients frontend does not refuse ${passed.join(', ')}`, REGENERATE_HINT);
+}
+
+/** A server rejects a header that it cannot decode, so this request succeeds only if the header does not reach it. */
+async function checkCertificateHeader(client: FrontendClient): Promise<Finding> {
+  const about = 'certificate header';
+  const reply = await client.send('sys/leader', { headers: { 'Client-Cert': ':!:' } });
+  return hasStatus(reply, 200)
+    ? ok(about, "the servers do not use a client's own Client-Cert header")
+    : fault(
+        about,
+        `a client's own Client-Cert header reaches the server, so it can log in as another client: ${describeReply(reply)}`,
+        REGENERATE_HINT,
+      );
+}

@@ -1,0 +1,40 @@
+import type { Method, Peer, Reply, Session } from '../../vault/peer.ts';
+import type { PeerSettings } from '../../vault/settings.ts';
+import type { Edge } from '../edge.ts';
+import type { AuditLog } from './audit-log.ts';
+import type { FrontendClient } from './frontend-client.ts';
+
+/** The client certificate for the `clients` frontend. */
+export interface ClientCertificate extends Pick<PeerSettings, 'clientCertificate' | 'clientKey'> {
+  /** An administrator's login certificate may come from a CA that this frontend is right to refuse. */
+  readonly isFromLogin: boolean;
+}
+
+export interface CheckInput {
+  readonly edge: Edge;
+  /** The peers, at the addresses of their frontends. */
+  readonly peers: readonly Peer[];
+  /** An administrator's session at the active node. Its token is never sent through the `clients` frontend. */
+  readonly session: Session;
+  /** This machine's address, as the proxies see it. */
+  readonly ownAddress: string;
+  readonly certificate: ClientCertificate | undefined;
+  readonly auditLogs: readonly AuditLog[];
+  readonly signal: AbortSignal;
+}
+
+export interface CheckContext extends CheckInput {
+  /** Sends one request with the administrator's token. */
+  readonly send: (method: Method, path: string, body?: unknown) => Promise<Reply>;
+  /** Returns a client that is closed when the check ends. */
+  readonly connect: (settings: PeerSettings) => FrontendClient;
+}
+
+/** A frontend through which a server answered. */
+export interface Route {
+  readonly client: FrontendClient;
+  readonly reachesActive: boolean;
+  readonly terminatesTls: boolean;
+}
+
+export const isOnProxy = ({ edge, ownAddress }: CheckInput): boolean => edge.proxies.includes(ownAddress);

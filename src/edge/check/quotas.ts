@@ -1,0 +1,51 @@
+import { sameField } from '../../core/documents/difference.ts';
+import { fault, type Finding, ok, warning } from '../../core/finding.ts';
+import { type Members, payloadOf } from '../../vault/responses.ts';
+import { EXEMPT_PATHS, quotaWrites } from '../quotas.ts';
+import { CAPABILITIES_HINT } from './bound-tokens.ts';
+import type { CheckContext } from './input.ts';
+import type { Report } from './report.ts';
+
+const PLAN_HINT = 'Apply quotas.yaml, which quorate deploy haproxy prints.';
+
+/** Checks that the servers have the quotas of `quorate deploy haproxy`, and do not count health checks. */
+export async function checkQuotas({ edge, send }: CheckContext): Promise<Report> {
+  const findings: Finding[] = [];
+  for (const { path, data } of quotaWrites(edge)) {
+    const reply = await send('GET', path);
+    const isConfig = path === 'sys/quotas/config';
+    const about = isConfig ? 'health checks' : `rate limit "${path.slice(path.lastIndexOf('/') + 1)}"`;
+    if (reply.status === 404) findings.push(fault(about, 'is not there', PLAN_HINT));
+    else if (reply.status !== 200) {
+      findings.push(fault(about, `cannot be read (status ${reply.status})`, CAPABILITIES_HINT));
+    } else
+      findings.push(isConfig ? checkExemptions(about, payloadOf(reply)) : checkQuota(about, data, payloadOf(reply)));
+  }
+  return { findings };
+}
+
+function checkExemptions(about: string, { rate_limit_exempt_paths: listed }: Members): Finding {
+  const exempt = Array.isArray(listed) ? listed.map(String) : [];
+  const counted = EXEMPT_PATHS.filter((path) => !exempt.includes(path));
+  if (counted.length > 0) {
+    return fault(about, `rate limits count ${counted.join(', ')}: a busy server would look like a dead one`, PLAN_HINT);
+  }
+  const others = exempt.filter((path) => !EXEMPT_PATHS.includes(path));
+  if (others.length > 0) return warning(about, `rate limits also exempt ${others.join(', ')}`, PLAN_HINT);
+  return ok(about, 'are not counted by rate limits');
+}
+
+function checkQuota(about: string, expected: Members, actual: Members): Finding {
+  const describe = ({ rate, interval }: Members): string =>
+    `${String(rate)} requests in ${Number.parseInt(String(interval), 10)} s`;
+  const perSecond = ({ rate, interval }: Members): number => Number(rate) / Number.parseInt(String(interval), 10);
+  if (!sameField('path', expected['path'], actual) || (actual['role'] ?? '') !== '') {
+    return fault(about, 'applies to other requests than quorate.yaml specifies', PLAN_HINT);
+  }
+  if (['rate', 'interval'].every((key) => sameField(key, expected[key], actual))) {
+    return ok(about, `${describe(actual)}, for each address in any network`);
+  }
+  const text = `admits ${describe(actual)}, and quorate.yaml specifies ${describe(expected)}`;
+  // A lower rate still protects the servers.
+  return (perSecond(actual) <= perSecond(expected) ? warning : fault)(about, text, PLAN_HINT);
+}

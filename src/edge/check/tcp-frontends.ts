@@ -1,0 +1,132 @@
+import { assertFault, QuorateError } from '../../core/errors.ts';
+import { fault, type Finding, ok } from '../../core/finding.ts';
+import { parseAddress } from '../../vault/address.ts';
+import type { Peer, Reply } from '../../vault/peer.ts';
+import { type Edge, endpoint } from '../edge.ts';
+import { describeReply, type FrontendClient, type Responder } from './frontend-client.ts';
+import type { CheckContext, Route } from './input.ts';
+import { REGENERATE_HINT, type Report } from './report.ts';
+
+/** A backend that also has standbys in rotation gives one of them to at least one of these requests. */
+const MAX_ACTIVE_SAMPLES = 3;
+
+export interface RouteReport extends Report {
+  readonly routes: readonly Route[];
+}
+
+/** Checks that each peer's frontend reaches that peer, and passes the requests of ceremonies. */
+export async function checkPeerFrontends(context: CheckContext): Promise<RouteReport & { readonly active: Peer }> {
+  const { peers, session, connect } = context;
+  const findings: Finding[] = [];
+  const reached: (Responder & { readonly expected: Peer; readonly client: FrontendClient })[] = [];
+  for (const peer of peers) {
+    const about = `frontend "${peer.name}"`;
+    const client = connect({ ...peer.settings, name: `the frontend of ${peer.name}` });
+    const responder = await client.identify();
+    if (typeof responder === 'string') {
+      findings.push(fault(about, `does not reach an unsealed peer: ${responder}`, UNREACHED_HINT));
+      continue;
+    }
+    reached.push({ ...responder, expected: peer, client });
+    if (responder.peer !== undefined && responder.peer !== peer.name) {
+      findings.push(fault(about, `reaches ${responder.peer}: shares would go to the wrong peer`, REGENERATE_HINT));
+      continue;
+    }
+    const reply = await client.send(peer.unsealPath, { method: 'POST', body: '{}' });
+    const role = responder.isActive ? 'the active node' : 'a standby';
+    findings.push(
+      isServerRefusal(reply)
+        ? ok(about, `reaches ${responder.peer === undefined ? role : `${peer.name} (${role})`}; unseal requests pass`)
+        : fault(about, `an unseal request does not reach the server: ${describeReply(reply)}`, REGENERATE_HINT),
+    );
+  }
+  const actives = reached.filter(({ isActive }) => isActive);
+  const unnamed = reached.filter(({ peer }) => peer === undefined).map(({ expected }) => expected.name);
+  return {
+    findings: [
+      // Scripts know these findings by their released codes.
+      ...findings.map((finding) => ({ ...finding, code: 'door' })),
+      ...checkOneActive(actives.map(({ expected }) => expected.name)).map((finding) => ({ ...finding, code: 'doors' })),
+      await checkDrill(context),
+    ],
+    untested:
+      unnamed.length === 0
+        ? []
+        : [
+            {
+              code: 'peer-identity',
+              text: `which peer answers at the frontend of ${unnamed.join(', ')}: the listener does not name its peer`,
+              hint: 'Install the listeners that quorate deploy haproxy prints now.',
+            },
+          ],
+    routes: reached.map(({ client, isActive }) => ({ client, reachesActive: isActive, terminatesTls: false })),
+    active: peers.find(({ name }) => name === actives[0]?.peer) ?? actives[0]?.expected ?? session.peer,
+  };
+}
+
+const UNREACHED_HINT = `Run quorate status. ${REGENERATE_HINT}`;
+
+/** Without a share the server refuses the request in any state, and nothing changes. A proxy sends no error lines. */
+const isServerRefusal = (reply: Reply | QuorateError): boolean =>
+  !(reply instanceof QuorateError) && reply.status >= 400 && reply.status !== 429 && reply.errors.length > 0;
+
+function checkOneActive(names: readonly string[]): readonly Finding[] {
+  if (names.length === 1) return [];
+  if (names.length === 0) return [fault('frontends', "no peer's frontend reaches the active node", UNREACHED_HINT)];
+  const text = `those of ${names.join(' and ')} all reach the active node: shares would go to the wrong peer`;
+  return [fault('frontends', text, REGENERATE_HINT)];
+}
+
+async function checkDrill({ session, send }: CheckContext): Promise<Finding> {
+  try {
+    const reply = await send('POST', `${await session.peer.endpoint('rotate-root-key')}/update`, {});
+    if (isServerRefusal(reply)) return ok('drill', "a drill's requests pass");
+    return fault('drill', `a drill's request does not reach the server: ${describeReply(reply)}`, REGENERATE_HINT);
+  } catch (error) {
+    assertFault(error);
+    return fault('drill', error.message, error.hint ?? REGENERATE_HINT);
+  }
+}
+
+/** Checks that new connections to the leader frontend reach the active node. TLS ends there, with its certificate. */
+export async function checkLeaderFrontend(context: CheckContext, active: Peer): Promise<RouteReport> {
+  const { edge, connect } = context;
+  if (edge.leaderPort === undefined) return { findings: [], routes: [] };
+  const client = connect({
+    ...active.settings,
+    name: 'the leader frontend',
+    address: `https://${endpoint(findProxyHost(edge, active), edge.leaderPort)}`,
+    serverName: active.settings.serverName ?? parseAddress(active.address).host,
+  });
+  const problem = await findRoutingProblem(context, () => {
+    client.close();
+    return client.identify();
+  });
+  if (problem !== undefined) return { findings: [fault('leader frontend', problem, REGENERATE_HINT)], routes: [] };
+  return {
+    findings: [ok('leader frontend', `reaches the active node, on port ${edge.leaderPort}`)],
+    routes: [{ client, reachesActive: true, terminatesTls: false }],
+  };
+}
+
+/** Samples a frontend that must reach the active node only. @returns the problem, if there is one. */
+export async function findRoutingProblem(
+  { peers }: CheckContext,
+  identify: () => Promise<Responder | string>,
+): Promise<string | undefined> {
+  for (let sample = 0; sample < Math.min(peers.length, MAX_ACTIVE_SAMPLES); sample += 1) {
+    const responder = await identify();
+    if (typeof responder === 'string') return `does not reach the active node: ${responder}`;
+    if (!responder.isActive) return `reaches ${responder.peer ?? 'a peer'}, which is a standby`;
+  }
+  return undefined;
+}
+
+/** Returns the host of the frontends that are not a single peer's. */
+export function findProxyHost({ listen, frontends }: Edge, peer: Peer): string {
+  const { host, port } = parseAddress(peer.address);
+  // Where each peer's frontend has a separate address, the other frontends are not bound to it.
+  const isShared =
+    listen === '' || frontends.every(({ bind }) => !bind.endsWith(`:${port}`) || bind === endpoint(listen, port));
+  return isShared ? host : listen;
+}

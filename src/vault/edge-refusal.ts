@@ -1,0 +1,31 @@
+import { QuorateError } from '../core/errors.ts';
+import type { Reply } from './peer.ts';
+
+/** The errors of HAProxy's `clients` frontend. Deployed proxies send these exact texts, so they must not change. */
+export const EDGE_ERRORS = {
+  unlistedPath: 'the edge does not let this path through',
+  ambiguousPath: 'this path is not written plainly',
+  certificateLimit: 'too many requests with this certificate',
+  addressLimit: 'too many requests from this address',
+} as const;
+
+/** Returns the error for a request that the `clients` frontend refused, or undefined for any other reply. */
+export function findEdgeRefusal(method: string, path: string, { status, errors }: Reply): QuorateError | undefined {
+  const [text] = errors;
+  const refused = `the edge's clients frontend refused ${method} ${path}`;
+  if (status === 403 && text === EDGE_ERRORS.unlistedPath) {
+    return new QuorateError('edge-refused', `${refused}: the path is not on its allowlist`, {
+      hint: 'Add the path to clients.paths of the edge in quorate.yaml (a login: to limits.logins.paths), run quorate deploy haproxy, and reload HAProxy with the new haproxy.cfg.',
+    });
+  }
+  if (status === 400 && text === EDGE_ERRORS.ambiguousPath) {
+    return new QuorateError('edge-refused', `${refused}: the path is ambiguous`, {
+      hint: "Use a name without a backslash, or connect to the active node's frontend.",
+    });
+  }
+  return undefined;
+}
+
+/** Whether a rate limit of the `clients` frontend refused the request, rather than a server's quota. */
+export const isEdgeLimit = ({ errors: [text] }: Pick<Reply, 'errors'>): boolean =>
+  text === EDGE_ERRORS.certificateLimit || text === EDGE_ERRORS.addressLimit;
