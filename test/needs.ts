@@ -35,6 +35,7 @@ const NEEDS = {
     'the PKCS#11 addon: bin/setup compiles it with the Debian package g++',
   ],
   'postgresql': [() => globSync('/usr/lib/postgresql/*/bin/initdb').length > 0, 'the Debian package postgresql'],
+  'haproxy': [() => existsSync('/usr/sbin/haproxy'), 'the Debian package haproxy'],
   'kubectl': [
     () => forged('kubernetes', 'kubectl') !== undefined && forged('go', 'go') !== undefined,
     'kubectl, kube-apiserver and Go: bin/setup --extended installs them from conda-forge where micromamba is on PATH',
@@ -66,8 +67,9 @@ const BY_PATH: readonly (readonly [RegExp, ...Need[]])[] = [
 ];
 
 /** The descriptions of what a test file needs on this server, and this machine lacks. */
-export function missingFor(file: string, server: ServerName | undefined): readonly string[] {
-  const needs = [server ?? [], ...BY_PATH.flatMap(([path, ...more]) => (path.test(file) ? more : []))].flat();
+export function missingFor(file: string, server: ServerName | undefined, isThroughEdge = false): readonly string[] {
+  const edge: readonly Need[] = isThroughEdge ? ['haproxy'] : [];
+  const needs = [server ?? [], edge, ...BY_PATH.flatMap(([path, ...more]) => (path.test(file) ? more : []))].flat();
   return needs.flatMap((need) => (NEEDS[need][0]() ? [] : [NEEDS[need][1]]));
 }
 

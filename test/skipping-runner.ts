@@ -27,7 +27,7 @@ export default class SkippingRunner extends TestRunner {
       const usesServer = serversOf(file.name).length > 0;
       // support/server.ts refuses such a file a server: it would run on OpenBao and never on Vault.
       process.env['QUORATE_TEST_SERVERLESS'] = usesServer ? '' : file.name;
-      const missing = missingFor(file.name, usesServer ? SERVER : undefined);
+      const missing = missingFor(file.name, usesServer ? SERVER : undefined, isThroughEdge);
       if (missing.length === 0) continue;
       skip(file);
       noteMissing(file.name, SERVER, missing);

@@ -78,7 +78,7 @@ export const THROUGH_EDGE: ReadonlyMap<string, readonly string[]> = new Map(
     'database/commands/exec': ['runs a program with a login of its own', 'gives the same again', 'renews up to the'],
     'secrets/commands/rotate': ['stores what the program makes', 'starts no program whose value'],
     'secrets/commands/due': ['judges by options'],
-    'wallet/commands/node/boot': ['takes what it needs from options', 'or from the environment'],
+    'wallet/commands/node/boot': ['takes what it needs from options', 'waits until one is unsealed'],
     'access/commands/key/key': ['is written to a file', 'is rotated while the old one works'],
   }).map(([name, titles]) => [`test/${name}.real.test.ts`, titles]),
 );

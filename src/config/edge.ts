@@ -59,7 +59,7 @@ const refuse = v.strictObject({
   ),
 });
 
-/** A frontend at which TLS ends, for programs that have certificates. Files are named as who reads them finds them. */
+/** The frontend that terminates TLS. Each file's path is on the machine that reads it. */
 const clients = v.strictObject({
   'port': v.optional(port, 8300),
   /** Of the proxies: their certificate and its key in one file, and who issues those of the clients. */
@@ -88,7 +88,7 @@ export const edgeSchema = v.strictObject({
   'proxies': v.optional(v.array(ip), []),
   /** Where the proxies listen; without it on all their addresses. */
   'listen': v.optional(ip),
-  /** Of the frontend that leads to whichever peer leads. */
+  /** The port of the frontend to the active node. */
   'leader-port': v.optional(port),
   /** Where each peer is behind the proxies. Then the addresses of the cluster's peers are those of the frontends. */
   'servers': v.optional(
@@ -100,7 +100,7 @@ export const edgeSchema = v.strictObject({
         'port': v.optional(port, 8210),
         /** Of its own listener, which only the other peers may reach. */
         'own-port': v.optional(port, 8200),
-        /** Of the listener for the proxies' frontend at which TLS ends. */
+        /** The port of the listener for the `clients` frontend. */
         'clients-port': v.optional(port, 8220),
       }),
     ),

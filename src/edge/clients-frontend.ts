@@ -34,6 +34,8 @@ export function renderClientsFrontend(edge: Edge, guards: readonly string[], sou
     ...anyMethod.map((path) => `  acl allowed ${matchPath(path)}`),
     ...getOnly.map((path) => `  acl readable ${matchPath(path)}`),
     `  ${refuse(403, EDGE_ERRORS.unlistedPath)} if ${unlisted}`,
+    // HAProxy's own 503 is a web page, which a booting node would take for a permanent error.
+    `  ${refuse(503, EDGE_ERRORS.noActiveNode)} if { nbsrv(clients-leader) eq 0 }`,
     ...rules,
     "  # These replace a client's own headers. Client-Cert is defined in RFC 9440.",
     '  http-request set-header X-Forwarded-For %[src]',

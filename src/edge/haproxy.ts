@@ -1,6 +1,6 @@
 import { isIP } from 'node:net';
 import { CLIENT_ADDRESS, renderClientsFrontend } from './clients-frontend.ts';
-import { type PeerFrontend, type Edge, endpoint, UNCHECKED } from './edge.ts';
+import { type Edge, endpoint, type PeerFrontend, UNCHECKED } from './edge.ts';
 import { REFUSED_FILE } from './refused.ts';
 
 /** Connections that an address has beside those of its nodes: people, and tools that look after them. */

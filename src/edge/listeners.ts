@@ -1,5 +1,5 @@
 import { isIP } from 'node:net';
-import { type PeerFrontend, type Edge, endpoint } from './edge.ts';
+import { type Edge, endpoint, type PeerFrontend } from './edge.ts';
 
 /** Nobody's address (RFC 5737): what is not known yet lets nobody in. */
 const NOBODY = '192.0.2.1';
@@ -29,7 +29,7 @@ export function listenerStanza({ peer, host, port, clientsPort }: PeerFrontend, 
     ...(clients === undefined
       ? []
       : [
-          '# For the frontend at which TLS of programs ends.',
+          '# For the clients frontend, which terminates TLS.',
           'listener "tcp" {',
           `  address         = "${endpoint(on, clientsPort)}"`,
           `  cluster_address = "${endpoint(on, clientsPort + 1)}"`,

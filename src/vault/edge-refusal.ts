@@ -7,6 +7,7 @@ export const EDGE_ERRORS = {
   ambiguousPath: 'this path is not written plainly',
   certificateLimit: 'too many requests with this certificate',
   addressLimit: 'too many requests from this address',
+  noActiveNode: 'the edge finds no active node',
 } as const;
 
 /** Returns the error for a request that the `clients` frontend refused, or undefined for any other reply. */

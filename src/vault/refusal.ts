@@ -1,5 +1,5 @@
 import { QuorateError } from '../core/errors.ts';
-import { isEdgeLimit } from './edge-refusal.ts';
+import { EDGE_ERRORS, isEdgeLimit } from './edge-refusal.ts';
 import type { Reply } from './peer.ts';
 
 type Refusal = Pick<Reply, 'status' | 'errors'>;
@@ -51,6 +51,11 @@ export function refusal(who: string, asked: string, reply: Refusal, hint?: strin
   if (status === 412) {
     return new QuorateError('not-ready', `${who} has not followed the leader yet, and cannot answer ${asked}`, {
       hint: 'It was asked again for a while. Does it reach the peer that leads? quorate status shows what each one says.',
+    });
+  }
+  if (status === 503 && errors.includes(EDGE_ERRORS.noActiveNode)) {
+    return new QuorateError('not-ready', `${who} cannot answer ${asked}${said}`, {
+      hint: "The peers are sealed, offline or in an election. Run quorate status with the peers' own frontends.",
     });
   }
   if (status === 503 && errors.some((line) => line.includes('sealed'))) {

@@ -6,10 +6,12 @@ import { REQUESTS_PER_NODE_MINUTE } from '../../src/edge/quotas.ts';
 import { greets } from '../../src/edge/reach.ts';
 import { makeCertificates } from '../../src/rehearsal/certificates.ts';
 import { freePorts } from '../../src/rehearsal/ports.ts';
+import { connectPeer } from '../../src/vault/connect.ts';
 import { addressesIn } from '../support/audit.ts';
 import { callPeer, leaderIndex, sharedCluster, temporaryFolder } from '../support/cluster.ts';
 import { clientOf, type Identity } from '../support/edge-client.ts';
 import { putEdgeBefore } from '../support/edge.ts';
+import { codeOf } from '../support/errors.ts';
 import { at, type HttpOptions, type HttpReply } from '../support/http.ts';
 import { mountKv } from '../support/kv.ts';
 import { type Ended, errorCode, quorate } from '../support/quorate.ts';
@@ -182,5 +184,16 @@ describe('the frontend for programs, at layer 7', () => {
     expect(answers.slice(-2)).toEqual([429, 429]);
     expect(answers[0]).toBe(200);
     expect((await ask('POST', 'auth/cert/login', { body: {} }, { identity: identities[3] })).status).toBe(400);
+  });
+
+  it('says that no node is active, with an error after which a booting node tries again', async () => {
+    await live().cluster.stop();
+    await waitUntil('HAProxy has no server left', async () => {
+      return at((await ask('GET', 'sys/health')).body, 'errors', 0) === 'the edge finds no active node';
+    });
+    const files = { clientCertificate: join(folder, 'app.pem'), clientKey: join(folder, 'app.key') };
+    const peer = connectPeer({ name: 'edge', address, ca: caFile, ...files });
+    expect(await codeOf(peer.sealStatus())).toBe('not-ready');
+    peer.close();
   });
 });

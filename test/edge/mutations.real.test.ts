@@ -143,11 +143,19 @@ describe(`quorate edge check against a broken edge, before three peers of ${SERV
     });
   });
 
+  it('stays well below the 30 connections that an unknown address may open', async () => {
+    const haproxy = await startHaproxy(edge.config);
+    const { status } = await quorateHere(['edge', 'check'], { cwd: edge.folder, env });
+    const accepted = await haproxy.accepted().finally(() => haproxy.stop());
+    expect(status).toBe(0);
+    expect(accepted).toBeLessThanOrEqual(20);
+  });
+
   it('sends its probes of the allowlist without causing audit entries', async () => {
     await check(edge.config);
-    const logs = await Promise.all(live().cluster.peers.map(({ auditFile }) => readFile(auditFile, 'utf8')));
-    expect(logs.join('')).toContain('auth/token/create/quorate-edge-check-');
-    expect(logs.join('')).not.toMatch(/auth\/approle\/login|database\/creds\/quorate|sys\/wrapping/);
+    const log = await readFile(live().cluster.peers[await findActive()]?.auditFile ?? '', 'utf8');
+    expect(log).toContain('auth/token/create/quorate-edge-check-');
+    expect(log).not.toMatch(/auth\/approle\/login|database\/creds\/quorate|sys\/wrapping/);
   });
 
   it('lists the clients frontend as untested without a certificate, in lines of 80 columns', async () => {
@@ -188,7 +196,11 @@ describe(`quorate edge check against a broken edge, before three peers of ${SERV
 
   it('reports each broken line of the listeners', async () => {
     await updateScene();
-    const cases = brokenListeners.filter(({ peer }) => peer === scene.active);
+    const standby = edge.edge.frontends.find(({ peer }) => peer !== scene.active)?.peer;
+    // With a TLS error at the active node the login may already fail, depending on the order of the peers.
+    const cases = brokenListeners.filter(
+      ({ peer, outcome }) => peer === ('fault' in outcome && outcome.fault === 'door' ? standby : scene.active),
+    );
     expect(cases).not.toEqual([]);
     for (const { line, broken, outcome, correctPort, port } of cases) {
       expect(broken).not.toBe(line.text);

@@ -204,6 +204,11 @@ export const HAPROXY_RULES: readonly Rule[] = [
     remove(fault('refused-paths')),
     [/ \|\|.*/, '', fault('refused-paths')],
   ),
+  rule(
+    'frontend clients',
+    `${refusal(503, 'the edge finds no active node')} if { nbsrv(clients-leader) eq 0 }`,
+    remove(FAILOVER),
+  ),
   ...['logins', 'credentials'].flatMap((name) => [
     rule('frontend clients', `acl ${name} path… …`, ['/v1/', '/v0/', REQUESTS]),
     rule('frontend clients', `http-request track-sc1 ssl_c_sha1 table ${name} if ${name}`, remove(REQUESTS)),

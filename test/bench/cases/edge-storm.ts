@@ -84,7 +84,7 @@ export const benchmark: Benchmark = {
           'time of a boot': times.length === 0 ? NaN : median(times),
         };
       };
-    await waitUntil('the frontend of the leader is open', () =>
+    await waitUntil('the leader frontend is open', () =>
       boot(leader, SITES[0] ?? '').then(
         () => true,
         () => false,

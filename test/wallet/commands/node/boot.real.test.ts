@@ -208,15 +208,20 @@ describe('node boot and its server', () => {
     await fresh.stop();
   });
 
-  it('says that one is sealed, or waits until it is unsealed, and logs in once', async () => {
+  it('says that one is sealed', async () => {
+    await reseal(shared().clusters.north);
+    const sealed = await boot(options());
+    await unsealAll(shared().clusters.north);
+    expect([errorCode(sealed), sealed.status]).toEqual(['sealed', 3]);
+  });
+
+  it('waits until one is unsealed, and logs in once', async () => {
     const { clusters, folder, asRoot } = shared();
     const wrapped = join(folder, 'one-use');
     await asRoot('north', 'POST', 'auth/approle/role/treasury-north', { secret_id_num_uses: 1 });
     const issued = await asRoot('north', 'POST', 'auth/approle/role/treasury-north/secret-id', {});
     await writeFile(wrapped, String(at(issued.body, 'data', 'secret_id')), { mode: 0o600 });
     await reseal(clusters.north);
-    const sealed = await boot(options());
-    expect([errorCode(sealed), sealed.status]).toEqual(['sealed', 3]);
     const login = `approle,role-id=north-role-id,secret-id-file=${wrapped}`;
     const waiting = start([...options({ wait: '120', login }), ...SHOW]);
     await untilSaid(waiting, 'waiting');
