@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
@@ -68,9 +69,7 @@ describe(`quorate edge check, before three peers of ${SERVER}`, () => {
       expect((await askLeader('POST', path, data)).status).toBe(204);
     }
     const leader = live().cluster.peers[(await leaderIndex(live().cluster)) ?? 0];
-    const { status, faults, requests, all } = await check(
-      ...(FLAVOUR === 'openbao' ? ['--audit-log', leader?.auditFile ?? ''] : []),
-    );
+    const { status, faults, requests, all } = await check('--audit-log', leader?.auditFile ?? '');
     expect([status, faults]).toEqual([0, []]);
     expect(all).toEqual(
       expect.arrayContaining([
@@ -83,11 +82,37 @@ describe(`quorate edge check, before three peers of ${SERVER}`, () => {
         'leader-frontend',
       ]),
     );
-    expect(all.includes('audit-log')).toBe(FLAVOUR === 'openbao');
+    expect(all).toContain('audit-log');
     expect(requests).toBeLessThanOrEqual(30);
     expect((await askLeader('GET', 'auth/token/roles?list=true')).status).toBe(404);
     const quotas = at((await askLeader('GET', 'sys/quotas/rate-limit?list=true')).body, 'data', 'keys');
     expect(quotas).toEqual(['quorate-all']);
+  });
+
+  it('raises no alert with the exceptions that the manual gives', async () => {
+    const manual = await readFile(join(import.meta.dirname, '../../docs/edge.md'), 'utf8');
+    const [exceptions = ''] = /^watch:\n[^`]+/m.exec(manual) ?? [];
+    const own = exceptions
+      .replaceAll('approle (edge-check)', 'root')
+      .replace('10.0.7.5', '127.0.0.1')
+      .replaceAll('2027-', '2999-');
+    const config = await readFile(join(edge.folder, 'quorate.yaml'), 'utf8');
+    await writeFile(join(edge.folder, 'watch.yaml'), `${config}\n${own}`);
+    const since = new Date().toISOString();
+    await check();
+    const logs = live().cluster.peers.flatMap(({ auditFile }) => (existsSync(auditFile) ? [auditFile] : []));
+    const findRules = async (file: string): Promise<Set<string>> => {
+      const words = ['watch', '--once', '--since', since, '--config', file, '--format', 'json', ...logs];
+      const { alerts } = JSON.parse((await quorate(words, { cwd: edge.folder })).stdout) as {
+        alerts: { rule: string }[];
+      };
+      return new Set(alerts.map(({ rule }) => rule));
+    };
+    // This test runs the check with a root token.
+    expect(await findRules('quorate.yaml')).toEqual(
+      new Set(['root-token', 'configuration', 'quorum-operation', 'outside-network']),
+    );
+    expect(await findRules('watch.yaml')).toEqual(new Set(['root-token']));
   });
 
   it('finds health checks that are counted', async () => {

@@ -1,22 +1,23 @@
+import { assertFault } from '../../core/errors.ts';
 import { fault, type Finding, ok } from '../../core/finding.ts';
-import { parseEntry } from '../../vault/audit/entry.ts';
-
-/** Opens a copy of a server's audit log, and yields its lines. */
-export type AuditLog = () => AsyncIterable<string>;
+import { describeGaps, type LogInput, readLogs, UNREADABLE_LOG_HINT } from '../../vault/audit/read.ts';
 
 /** Compares this machine's address with the one that the servers logged for `path`, which only this check has used. */
 export async function checkLoggedAddress(
-  logs: readonly AuditLog[],
+  logs: readonly LogInput[],
   path: string,
   ownAddress: string,
 ): Promise<Finding> {
   const seen = new Set<string>();
-  for (const lines of logs) {
-    for await (const line of lines()) {
-      if (!line.includes(path)) continue;
-      const request = parseEntry(Buffer.from(line))?.request;
-      if (request?.path === path) seen.add(request.remote_address ?? 'none');
-    }
+  try {
+    const summaries = await readLogs(logs, ({ entry: { request } }) => {
+      if (request.path === path) seen.add(request.remote_address ?? 'none');
+    });
+    const gaps = summaries.flatMap(describeGaps);
+    if (gaps.length > 0) return fault('audit log', gaps.join('. '), UNREADABLE_LOG_HINT);
+  } catch (error) {
+    assertFault(error);
+    return fault('audit log', error.message, error.hint ?? UNREADABLE_LOG_HINT);
   }
   if (seen.size === 0) {
     return fault('audit log', 'has no entry of this check', "Give the active node's current audit log.");

@@ -1,7 +1,7 @@
 import type { Method, Peer, Reply, Session } from '../../vault/peer.ts';
+import type { LogInput } from '../../vault/audit/read.ts';
 import type { PeerSettings } from '../../vault/settings.ts';
 import type { Edge } from '../edge.ts';
-import type { AuditLog } from './audit-log.ts';
 import type { FrontendClient } from './frontend-client.ts';
 
 /** The client certificate for the `clients` frontend. */
@@ -19,7 +19,7 @@ export interface CheckInput {
   /** This machine's address, as the proxies see it. */
   readonly ownAddress: string;
   readonly certificate: ClientCertificate | undefined;
-  readonly auditLogs: readonly AuditLog[];
+  readonly auditLogs: readonly LogInput[];
   readonly signal: AbortSignal;
 }
 

@@ -1,6 +1,5 @@
 import { access, constants } from 'node:fs/promises';
 import { isIP } from 'node:net';
-import { resolve } from 'node:path';
 import { defined } from '../../core/defined.ts';
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { defineCommand } from '../../cli/command.ts';
@@ -9,10 +8,10 @@ import type { Paint } from '../../cli/terminal/terminal.ts';
 import type { ClusterConfig } from '../../config/config.ts';
 import { EXIT, QuorateError } from '../../core/errors.ts';
 import { fileError } from '../../core/files/file-faults.ts';
-import { linesOf } from '../../core/files/lines.ts';
 import { type Finding, hasFault } from '../../core/finding.ts';
 import { counted, hangingLines, wrapLines } from '../../core/layout.ts';
 import { parseAddress } from '../../vault/address.ts';
+import { openNamedLogs, STANDARD_INPUT } from '../../vault/audit/read.ts';
 import { type Environment, readPathVariable } from '../../vault/environment.ts';
 import type { PeerSettings } from '../../vault/settings.ts';
 import { checkEdge } from '../check/check-edge.ts';
@@ -56,13 +55,13 @@ export const command = defineCommand({
     if (values.from !== undefined && isIP(values.from) === 0)
       throw new QuorateError('usage', '--from wants an IP address');
     const edge = describeEdge(config, name, described);
-    const files = (values['audit-log'] ?? []).map((file) => resolve(context.cwd, file));
-    for (const file of files) {
+    const auditLogs = openNamedLogs(values['audit-log'] ?? [], context);
+    for (const { name: file } of auditLogs) {
+      if (file === STANDARD_INPUT) continue;
       await access(file, constants.R_OK).catch((error: unknown) => {
         throw fileError(file, error);
       });
     }
-    const auditLogs = files.map((file) => () => linesOf(file));
     const { session } = await context.atLeader(peers, (peer) => context.login(peer, auth));
     const { host, port } = parseAddress(session.peer.address);
     const frontend = await reach(host, port);

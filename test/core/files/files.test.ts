@@ -7,7 +7,6 @@ import { defined } from '../../../src/core/defined.ts';
 import { QuorateError } from '../../../src/core/errors.ts';
 import { fileError, isFileFault } from '../../../src/core/files/file-faults.ts';
 import { fillExclusive, readSecretDescriptor, readSecretFile, readText } from '../../../src/core/files/files.ts';
-import { linesOf } from '../../../src/core/files/lines.ts';
 import { codeOf } from '../../support/errors.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'quorate-files-'));
@@ -106,25 +105,4 @@ describe('a secret', () => {
       }
     },
   );
-});
-
-describe('the lines of a file', () => {
-  const read = async (path: string): Promise<string[]> => {
-    const lines: string[] = [];
-    for await (const line of linesOf(path)) lines.push(line);
-    return lines;
-  };
-
-  it('come one by one', async () => {
-    const path = join(folder, 'lines');
-    await writeFile(path, 'one\ntwo\n');
-    expect(await read(path)).toEqual(['one', 'two']);
-  });
-
-  it.each([
-    ['is missing', join(folder, 'nowhere'), 'file-missing'],
-    ['is a folder', folder, 'file-invalid'],
-  ])('are an error with a code where it %s', async (_, path, code) => {
-    expect(await codeOf(read(path))).toBe(code);
-  });
 });

@@ -51,6 +51,7 @@ describe('logs', () => {
 
   it('fail if a file or its decompressor is missing', async () => {
     expect(await codeOf(readIds(openLog('/nowhere/audit.log')))).toBe('file-missing');
+    expect(await codeOf(readIds(openLog(import.meta.dirname)))).toBe('file-invalid');
     vi.stubEnv('PATH', '/nowhere');
     expect(await codeOf(readIds(log('z', Buffer.from('fd377a585a000004', 'hex'))))).toBe('program-missing');
   });
