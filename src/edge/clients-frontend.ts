@@ -88,10 +88,15 @@ function renderRequestLimits(edge: Edge): { readonly tables: readonly string[]; 
     ],
     rules: [
       ...classes.flatMap(({ name, perNode, paths }) => [
-        ...addRelativePaths(edge, paths).flatMap((path) => [
-          `  acl ${name} path_beg /v1/${trimStar(path)}/`,
-          ...(path.endsWith('*') ? [] : [`  acl ${name} path /v1/${path}`]),
-        ]),
+        ...addRelativePaths(edge, paths).flatMap((path) =>
+          // An auth method's other paths, such as those of access key, are not logins.
+          name === 'logins'
+            ? [`  acl ${name} path_beg /v1/${trimStar(path)}/login`]
+            : [
+                `  acl ${name} path_beg /v1/${trimStar(path)}/`,
+                ...(path.endsWith('*') ? [] : [`  acl ${name} path /v1/${path}`]),
+              ],
+        ),
         `  http-request track-sc1 ssl_c_sha1 table ${name} if ${name}`,
         `  ${tooMany(EDGE_ERRORS.certificateLimit)} if ${name} { sc1_http_req_rate gt ${perNode} }`,
       ]),

@@ -35,6 +35,12 @@ export function reach(host: string, port: number): Promise<Reached> {
   });
 }
 
+/** A client certificate and its key, in PEM. */
+export interface TlsIdentity {
+  readonly cert: string;
+  readonly key: string;
+}
+
 type Greeting = 'greets' | 'closes' | 'silent';
 
 /** Asks for nothing that is not public, so it need not be known who answers. */
@@ -48,7 +54,11 @@ const REQUEST = 'GET /v1/sys/seal-status HTTP/1.1\r\nHost: quorate-edge\r\nConne
 export function greets(
   host: string,
   port: number,
-  { from, asks = false }: { readonly from?: string; readonly asks?: boolean } = {},
+  {
+    from,
+    asks = false,
+    identity,
+  }: { readonly from?: string; readonly asks?: boolean; readonly identity?: TlsIdentity } = {},
 ): Promise<Greeting> {
   return new Promise((resolve) => {
     const socket = connect({ host, port, ...defined({ localAddress: from }) });
@@ -73,7 +83,7 @@ export function greets(
     });
     socket.once('connect', () => {
       isConnected = true;
-      const secured = connectTls({ socket, rejectUnauthorized: false });
+      const secured = connectTls({ socket, rejectUnauthorized: false, ...identity });
       watch(secured);
       secured.once('secureConnect', () => {
         if (asks) secured.write(REQUEST);

@@ -57,6 +57,6 @@ describe("the clients frontend's allowlist", () => {
     const { anyMethod } = buildAllowlist(edge);
     const paths = ['team/auth/approle/login', 'auth/approle/login', 'kv/data/x', 'sys/unseal'];
     expect(paths.map((path) => isListed(anyMethod, path))).toEqual([true, true, true, false]);
-    expect(haproxyConfig(edge)).toContain('acl logins path_beg /v1/auth/approle/\n');
+    expect(haproxyConfig(edge)).toContain('acl logins path_beg /v1/auth/approle/login\n');
   });
 });

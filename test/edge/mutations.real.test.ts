@@ -4,7 +4,7 @@ import type { Untested } from '../../src/edge/check/report.ts';
 import type { Finding } from '../../src/core/finding.ts';
 import { type Edge, endpoint, type PeerFrontend } from '../../src/edge/edge.ts';
 import { listenerStanza } from '../../src/edge/listeners.ts';
-import { quotaWrites } from '../../src/edge/quotas.ts';
+import { EXEMPT_PATHS, quotaWrites } from '../../src/edge/quotas.ts';
 import { freePorts } from '../../src/rehearsal/ports.ts';
 import { callPeer, leaderIndex, sharedCluster } from '../support/cluster.ts';
 import { hideServers, type LiveEdge, prepareClientsFrontend, putEdgeBefore } from '../support/edge.ts';
@@ -171,7 +171,7 @@ describe(`quorate edge check against a broken edge, before three peers of ${SERV
     const [certificate, key] = [peer?.certificateFile ?? '', peer?.keyFile ?? ''];
     await administer('POST', 'sys/auth/cert', { type: 'cert' });
     await administer('POST', 'sys/policies/acl/admin', {
-      policy: 'path "*" { capabilities = ["create", "read", "update", "delete", "sudo"] }',
+      policy: 'path "*" { capabilities = ["create", "read", "update", "delete", "list", "sudo"] }',
     });
     const role = { certificate: await readFile(certificate, 'utf8'), token_policies: ['admin'] };
     await administer('POST', 'auth/cert/certs/admin', role);
@@ -207,6 +207,17 @@ describe(`quorate edge check against a broken edge, before three peers of ${SERV
       const config = edge.config.replaceAll(`:${correctPort} `, `:${port} `);
       await expectOutcome(config, outcome, `${line.section}: ${line.text} -> ${broken}`);
     }
+  });
+
+  it('reports an exemption or another quota that lifts a limit', async () => {
+    await administer('POST', 'sys/quotas/config', { rate_limit_exempt_paths: [...EXEMPT_PATHS, 'auth/approle/login'] });
+    await expectOutcome(edge.config, { fault: 'rate-limit' }, 'logins are exempt');
+    await administer('POST', 'sys/quotas/config', { rate_limit_exempt_paths: EXEMPT_PATHS });
+    await administer('POST', 'sys/quotas/rate-limit/batch', { path: 'cubbyhole/', rate: 999_999 });
+    const { stdout } = await run(edge.config, ['--format', 'json'], env);
+    await administer('DELETE', 'sys/quotas/rate-limit/batch');
+    const { findings } = JSON.parse(stdout) as { findings: Finding[] };
+    expect(findings.filter(({ level }) => level !== 'ok')).toMatchObject([{ level: 'warning', code: 'other-quotas' }]);
   });
 
   it('reports each missing quota, and each weakened field', async () => {

@@ -160,6 +160,7 @@ export const HAPROXY_RULES: readonly Rule[] = [
   rule('backend peer-…', 'backend peer-…', [/$/, '-other', fault('door')]),
   vary('backend peer-…', 'server … … source … send-proxy-v2', (line, scene) => [
     [/\S+:\d+/, scene.otherListener(line), fault('door')],
+    [/ \S+:\d+(.*)/, `$&\n  server second ${scene.otherListener(line)}$1`, fault('door')],
     [' send-proxy-v2', '', ADDRESS],
   ]),
   exempt('backend …', 'server … … resolvers system init-addr last,libc,none source … send-proxy-v2', NEEDS_NAMES),
@@ -180,6 +181,7 @@ export const HAPROXY_RULES: readonly Rule[] = [
     (_, { otherCa, otherCertificate }) => [
       remove(fault('client-certificate')),
       ['required', 'optional', fault('client-certificate')],
+      ['required', 'required ca-ignore-err all crt-ignore-err all', fault('client-certificate')],
       [/ca-file \S+/, `ca-file ${otherCa}`, CLIENTS],
       [/crt \S+/, `crt ${otherCertificate}`, CLIENTS],
       ['TLSv1.2', 'TLSv1.0', SETTINGS],
@@ -195,6 +197,7 @@ export const HAPROXY_RULES: readonly Rule[] = [
   ...['allowed', 'readable'].map((name) => ({
     ...vary('frontend clients', `acl ${name} path… …`, ({ text }) => [
       remove(text.endsWith('/sys/leader') ? CLIENTS : fault('allowed-paths')),
+      ...(text.endsWith('/kv/data/app/') ? [['app/', '', fault('refused-paths')] as const] : []),
     ]),
     isServerIndependent: true,
   })),

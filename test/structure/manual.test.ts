@@ -66,7 +66,7 @@ function wrongArguments(command: Command, words: readonly string[]): string | un
       positional.push(...words.slice(index + 1));
       break;
     }
-    if (!word.startsWith('-')) {
+    if (word === '-' || !word.startsWith('-')) {
       positional.push(word);
       continue;
     }

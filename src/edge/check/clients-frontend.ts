@@ -5,13 +5,14 @@ import { counted } from '../../core/layout.ts';
 import { EDGE_ERRORS } from '../../vault/edge-refusal.ts';
 import type { Peer, Reply } from '../../vault/peer.ts';
 import { cliVariable } from '../../vault/server-cli.ts';
-import { type Allowlist, buildAllowlist, isListed } from '../allowlist.ts';
+import { type Allowlist, buildAllowlist, isListed, trimStar } from '../allowlist.ts';
 import { endpoint } from '../edge.ts';
 import { greets } from '../reach.ts';
 import { describeReply, type FrontendClient, hasStatus } from './frontend-client.ts';
 import type { CheckContext } from './input.ts';
 import { REGENERATE_HINT, type Untested } from './report.ts';
 import { findProxyHost, findRoutingProblem, type RouteReport } from './tcp-frontends.ts';
+import { createUntrustedIdentity } from './untrusted-certificate.ts';
 
 /**
  * Both servers answer this query with 400 before they handle or audit the request. A probe therefore causes no failed
@@ -28,7 +29,7 @@ export async function checkClientsFrontend(context: CheckContext, active: Peer):
   const { edge, certificate, connect } = context;
   if (edge.clients === undefined) return { findings: [], routes: [] };
   const [host, { port }] = [findProxyHost(edge, active), edge.clients];
-  const anonymous = await checkWithoutCertificate(host, port);
+  const anonymous = await checkStrangers(host, port);
   if (certificate === undefined) {
     return { findings: [anonymous], untested: [skipFrontend('no client certificate was given')], routes: [] };
   }
@@ -48,12 +49,16 @@ export async function checkClientsFrontend(context: CheckContext, active: Peer):
       const reason = `no connection with the login's certificate (${first.message})`;
       return { findings: [anonymous], untested: [skipFrontend(reason)], routes: [] };
     }
-    const hint = `Check that clients.authority issued the client certificate, and that the cluster's ca file includes the CA of clients.certificate. ${REGENERATE_HINT}`;
+    const hint =
+      anonymous.level === 'fault'
+        ? REGENERATE_HINT
+        : `Check that clients.authority issued the client certificate, that clients.certificate is for ${host}, and that the cluster's ca file includes its CA. ${REGENERATE_HINT}`;
     return { findings: [anonymous, fault('clients frontend', first.message, hint)], routes: [] };
   }
   const problem = await findRoutingProblem(context, () => client.identify());
   if (problem !== undefined) {
-    return { findings: [anonymous, fault('clients frontend', problem, REGENERATE_HINT)], routes: [] };
+    const hint = `If the other frontends work, check clients.proxy-certificate against proxies-authority, and servers-authority. ${REGENERATE_HINT}`;
+    return { findings: [anonymous, fault('clients frontend', problem, hint)], routes: [] };
   }
   const allowlist = buildAllowlist(edge);
   return {
@@ -61,7 +66,7 @@ export async function checkClientsFrontend(context: CheckContext, active: Peer):
       anonymous,
       ok('clients frontend', `reaches the active node with a client certificate, on port ${port}`),
       await checkAllowedPaths(client, allowlist),
-      await checkRefusedPaths(client, allowlist),
+      await checkRefusedPaths(client, allowlist, edge.clients.paths),
       await checkCertificateHeader(client),
     ],
     routes: [{ client, reachesActive: true, terminatesTls: true }],
@@ -74,12 +79,16 @@ const skipFrontend = (reason: string): Untested => ({
   hint: `Set ${cliVariable('CLIENT_CERT')} and ${cliVariable('CLIENT_KEY')} to a certificate that clients.authority issued.`,
 });
 
-async function checkWithoutCertificate(host: string, port: number): Promise<Finding> {
+async function checkStrangers(host: string, port: number): Promise<Finding> {
   const about = 'client certificate';
   const greeting = await greets(host, port, { asks: true });
-  if (greeting === 'closes') return ok(about, 'the clients frontend refuses a client without one');
-  const text = greeting === 'greets' ? 'a client without one gets an answer' : `port ${port} does not answer`;
-  return fault(about, text, REGENERATE_HINT);
+  if (greeting !== 'closes') {
+    const text = greeting === 'greets' ? 'a client without one gets an answer' : `port ${port} does not answer`;
+    return fault(about, text, REGENERATE_HINT);
+  }
+  return (await greets(host, port, { asks: true, identity: await createUntrustedIdentity() })) === 'closes'
+    ? ok(about, 'the clients frontend refuses a client without one, or with a self-signed one')
+    : fault(about, 'a client with a self-signed one is not refused', REGENERATE_HINT);
 }
 
 const samplePath = (pattern: string): string => pattern.replace(/\*$/, PROBE_NAME);
@@ -104,8 +113,16 @@ async function checkAllowedPaths(client: FrontendClient, { anyMethod, getOnly }:
     : fault('allowed paths', `the clients frontend does not forward ${blocked.join(', ')}`, REGENERATE_HINT);
 }
 
-async function checkRefusedPaths(client: FrontendClient, { anyMethod, getOnly }: Allowlist): Promise<Finding> {
-  const unlisted = UNLISTED_PATHS.filter((path) => !isListed([...anyMethod, ...getOnly], path));
+async function checkRefusedPaths(
+  client: FrontendClient,
+  { anyMethod, getOnly }: Allowlist,
+  configured: readonly string[],
+): Promise<Finding> {
+  // A deployed list that is one level wider than the configured one forwards these.
+  const neighbours = configured.map((path) => trimStar(path).replace(/[^/]*$/, PROBE_NAME));
+  const unlisted = [...new Set([...UNLISTED_PATHS, ...neighbours])].filter(
+    (path) => !isListed([...anyMethod, ...getOnly], path),
+  );
   const probes = [
     ...unlisted.map((path) => ({ method: 'GET', path, text: EDGE_ERRORS.unlistedPath })),
     // The servers do not implement TRACE, so this request has no effect if it passes.

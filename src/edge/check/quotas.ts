@@ -1,17 +1,22 @@
 import { sameField } from '../../core/documents/difference.ts';
 import { fault, type Finding, ok, warning } from '../../core/finding.ts';
 import { type Members, payloadOf } from '../../vault/responses.ts';
+import { cleanText } from '../../vault/wording.ts';
+import { trimStar } from '../allowlist.ts';
 import { EXEMPT_PATHS, quotaWrites } from '../quotas.ts';
 import { CAPABILITIES_HINT } from './bound-tokens.ts';
 import type { CheckContext } from './input.ts';
 import type { Report } from './report.ts';
 
+const QUOTAS_PATH = 'sys/quotas/rate-limit';
 const PLAN_HINT = 'Apply quotas.yaml, which quorate deploy haproxy prints.';
 
 /** Checks that the servers have the quotas of `quorate deploy haproxy`, and do not count health checks. */
 export async function checkQuotas({ edge, send }: CheckContext): Promise<Report> {
   const findings: Finding[] = [];
-  for (const { path, data } of quotaWrites(edge)) {
+  const writes = quotaWrites(edge);
+  const limited = edge.classes.flatMap(({ paths }) => paths.map(trimStar));
+  for (const { path, data } of writes) {
     const reply = await send('GET', path);
     const isConfig = path === 'sys/quotas/config';
     const about = isConfig ? 'health checks' : `rate limit "${path.slice(path.lastIndexOf('/') + 1)}"`;
@@ -19,18 +24,45 @@ export async function checkQuotas({ edge, send }: CheckContext): Promise<Report>
     else if (reply.status !== 200) {
       findings.push(fault(about, `cannot be read (status ${reply.status})`, CAPABILITIES_HINT));
     } else
-      findings.push(isConfig ? checkExemptions(about, payloadOf(reply)) : checkQuota(about, data, payloadOf(reply)));
+      findings.push(
+        isConfig ? checkExemptions(about, payloadOf(reply), limited) : checkQuota(about, data, payloadOf(reply)),
+      );
   }
-  return { findings };
+  const list = await send('LIST', QUOTAS_PATH);
+  const { keys } = list.status === 200 ? payloadOf(list) : {};
+  const others = (Array.isArray(keys) ? keys.map(String) : []).filter(
+    (name) => !writes.some(({ path }) => path === `${QUOTAS_PATH}/${name}`),
+  );
+  if (others.length > 0) {
+    const hint = 'Compare their rates with quotas.yaml, or delete them.';
+    findings.push(
+      warning('other quotas', `${cleanText(others.join(', '))}: each replaces the generated limit on its path`, hint),
+    );
+  }
+  const isListed = list.status === 200 || list.status === 404;
+  const hint = `Give the login list on ${QUOTAS_PATH}.`;
+  return {
+    findings,
+    untested: isListed ? [] : [{ code: 'other-quotas', text: 'whether other quotas replace these', hint }],
+  };
 }
 
-function checkExemptions(about: string, { rate_limit_exempt_paths: listed }: Members): Finding {
+function checkExemptions(
+  about: string,
+  { rate_limit_exempt_paths: listed }: Members,
+  limited: readonly string[],
+): Finding {
   const exempt = Array.isArray(listed) ? listed.map(String) : [];
   const counted = EXEMPT_PATHS.filter((path) => !exempt.includes(path));
   if (counted.length > 0) {
     return fault(about, `rate limits count ${counted.join(', ')}: a busy server would look like a dead one`, PLAN_HINT);
   }
   const others = exempt.filter((path) => !EXEMPT_PATHS.includes(path));
+  const unlimited = others.filter((path) =>
+    limited.some((one) => path.startsWith(one) || (path.endsWith('*') && one.startsWith(trimStar(path)))),
+  );
+  if (unlimited.length > 0)
+    return fault('rate limit', `does not apply to ${unlimited.join(', ')}, which is exempt`, PLAN_HINT);
   if (others.length > 0) return warning(about, `rate limits also exempt ${others.join(', ')}`, PLAN_HINT);
   return ok(about, 'are not counted by rate limits');
 }

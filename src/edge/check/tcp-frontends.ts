@@ -28,11 +28,16 @@ export async function checkPeerFrontends(context: CheckContext): Promise<RouteRe
       continue;
     }
     reached.push({ ...responder, expected: peer, client });
-    if (responder.peer !== undefined && responder.peer !== peer.name) {
-      findings.push(fault(about, `reaches ${responder.peer}: shares would go to the wrong peer`, REGENERATE_HINT));
+    // A backend with a second server gives that one to the next connection.
+    client.close();
+    const reply = await client.send(peer.unsealPath, { method: 'POST', body: '{}' });
+    const other = [responder.peer, reply instanceof QuorateError ? undefined : reply.peer].find(
+      (name) => name !== undefined && name !== peer.name,
+    );
+    if (other !== undefined) {
+      findings.push(fault(about, `reaches ${other}: shares would go to the wrong peer`, REGENERATE_HINT));
       continue;
     }
-    const reply = await client.send(peer.unsealPath, { method: 'POST', body: '{}' });
     const role = responder.isActive ? 'the active node' : 'a standby';
     findings.push(
       isServerRefusal(reply)

@@ -30,7 +30,7 @@ export function listUntestable({ edge, peers, auditLogs }: CheckInput): readonly
       true,
       {
         code: 'proxy-settings',
-        text: "HAProxy's timeouts, logging, privileges, admin socket and TLS versions, and rules added by hand",
+        text: "HAProxy's timeouts, logging, privileges, admin socket and TLS versions, whether TLS passes through, and rules added by hand",
       },
     ],
   ];
