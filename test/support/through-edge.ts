@@ -22,11 +22,19 @@ const LIMITS = {
   logins: { 'per-node': PER_NODE, 'paths': ['approle', 'jwt', 'userpass', 'kubernetes'].map((one) => `auth/${one}`) },
   credentials: {
     'per-node': PER_NODE,
-    'paths': ['database/creds/*', 'kubernetes/creds/*', 'pki/issue/*', 'ssh/sign/*'],
+    'paths': ['database/creds/*', 'kubernetes/creds/*', 'rabbitmq/creds/*', 'pki/issue/*', 'ssh/sign/*'],
   },
 };
 /** The paths that docs/edge.md leaves to the user: secrets, transit keys, and the roles of `access key`. */
-const PATHS = ['secret/data/*', 'old/*', 'transit/*', 'auth/approle/role', 'auth/approle/role/*', 'auth/cert/certs'];
+const PATHS = [
+  'secret/data/*',
+  'old/*',
+  'transit/*',
+  'auth/approle/role',
+  'auth/approle/role/*',
+  'auth/cert/*',
+  'keys/*',
+];
 
 const NODE = { 'cluster': 'prod', 'signing-key': `ed25519:${'A'.repeat(43)}=` };
 const WALLETS = { treasury: { threshold: 2, nodes: { north: NODE, south: { ...NODE, mount: 'other' } } } };
