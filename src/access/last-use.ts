@@ -1,12 +1,6 @@
 import { counted } from '../core/layout.ts';
 import { isLogin, isRefused } from '../vault/audit/entry.ts';
-import {
-  describeGaps,
-  describeLogsWithoutEntries,
-  type LogInput,
-  type LogSummary,
-  readLogs,
-} from '../vault/audit/read.ts';
+import { describeGaps, hasAuditEntries, type LogInput, type LogSummary, readLogs } from '../vault/audit/read.ts';
 import type { AccessKey } from './keys.ts';
 
 export interface Use {
@@ -48,8 +42,7 @@ export async function readKeyLogins(inputs: readonly LogInput[], signal?: AbortS
     signal,
   );
   const gaps = logs.flatMap(describeGaps);
-  if (logs.length > 0 && describeLogsWithoutEntries(logs).length === logs.length)
-    gaps.push('the logs have no audit entry');
+  if (logs.length > 0 && !logs.some(hasAuditEntries)) gaps.push('the logs have no audit entry');
   if (unanswered.size > 0) gaps.push(`${counted(unanswered.size, 'login has', 'logins have')} no response in the logs`);
   return { lastUses, logs, gaps };
 }

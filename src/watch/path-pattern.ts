@@ -1,13 +1,13 @@
+import { escapeRegExp } from '../core/escape-regexp.ts';
+
 /** Compiles paths as policies write them: `+` is one segment, and `*` any text. A leading slash is ignored. */
 export function compilePaths(paths: readonly string[]): RegExp {
   const sources = paths.map((path) =>
     path
       .replace(/^\//, '')
       .split('/')
-      .map((segment) => (segment === '+' ? '[^/]+' : segment.split('*').map(escape).join('.*')))
+      .map((segment) => (segment === '+' ? '[^/]+' : segment.split('*').map(escapeRegExp).join('.*')))
       .join('/'),
   );
   return new RegExp(`^(?:${sources.join('|')})$`, 's');
 }
-
-const escape = (text: string): string => text.replaceAll(/[\\^$.|?+()[\]{}]/g, String.raw`\$&`);

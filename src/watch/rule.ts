@@ -1,5 +1,5 @@
 import { defined } from '../core/defined.ts';
-import { type AuditEntry, identityOf, isLogin, isRefused, whoIs } from '../vault/audit/entry.ts';
+import { type AuditEntry, identityOf, isLogin, isRefused, pathInMount, whoIs } from '../vault/audit/entry.ts';
 import type { Finding } from './finding.ts';
 
 export type Report = (finding: Finding) => void;
@@ -59,6 +59,12 @@ export const alike = (entry: AuditEntry, about: string): string =>
 
 /** A path as people know it, from the root namespace on. */
 export const fullPath = ({ request }: AuditEntry): string => `${request.namespace?.path ?? ''}${request.path}`;
+
+/** Returns the mount of a request, with its namespace and a final slash. */
+export function mountPath(entry: AuditEntry): string {
+  const path = fullPath(entry);
+  return path.slice(0, path.length - pathInMount(entry).length);
+}
 
 /** Removes the name from the path of a login: it may be a password that was typed into the wrong field. */
 export const loginPath = (path: string): string => path.replace(/\/login(?:\/.*)?$/s, '/login');

@@ -1,4 +1,5 @@
 import { type DatabaseSession, type Engine, quoting } from '../drivers/database.ts';
+import { escapeRegExp } from '../../core/escape-regexp.ts';
 import { fault, type Finding, ok, warning } from '../../core/finding.ts';
 import type { Connection } from '../connection.ts';
 import { findDefiners } from '../mysql-accounts.ts';
@@ -35,20 +36,18 @@ export function namePattern(template: string | undefined, engine: keyof typeof D
     /^\s*\{\{-?\s*printf "([^"\\]*)"((?:\s+(?:"[^"\\]*"|\([^()]*\)))*)\s*-?\}\}\s*$/.exec(text ?? '') ?? [];
   if (format === undefined || rest === undefined) return undefined;
   const values = [...rest.matchAll(/"([^"\\]*)"|\(([^()]*)\)/g)].map(([, literal, call]) =>
-    literal === undefined ? piece(call ?? '') : escape(literal),
+    literal === undefined ? piece(call ?? '') : escapeRegExp(literal),
   );
   const parts = format.split('%s');
   if (parts.length !== values.length + 1 || parts.some((part) => part.includes('%'))) return undefined;
-  let source = escape(parts[0] ?? '');
+  let source = escapeRegExp(parts[0] ?? '');
   for (const [index, value] of values.entries()) {
     if (value === undefined) return undefined;
-    source += value + escape(parts[index + 1] ?? '');
+    source += value + escapeRegExp(parts[index + 1] ?? '');
   }
   // Without the time nobody can tell an old user from a new one; twice the same group is no expression.
   return source.split('(?<time>').length === 2 ? { regexp: new RegExp(`^${source}$`) } : undefined;
 }
-
-const escape = (text: string): string => text.replaceAll(/[\\^$.*+?()[\]{}|/]/g, '\\$&');
 
 /** One part of a name, as an expression. */
 function piece(call: string): string | undefined {

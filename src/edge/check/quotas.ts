@@ -1,6 +1,6 @@
 import { sameField } from '../../core/documents/difference.ts';
 import { fault, type Finding, ok, warning } from '../../core/finding.ts';
-import { type Members, payloadOf } from '../../vault/responses.ts';
+import { keysIn, type Members, payloadOf } from '../../vault/responses.ts';
 import { cleanText } from '../../vault/wording.ts';
 import { trimStar } from '../allowlist.ts';
 import { EXEMPT_PATHS, quotaWrites } from '../quotas.ts';
@@ -29,10 +29,7 @@ export async function checkQuotas({ edge, send }: CheckContext): Promise<Report>
       );
   }
   const list = await send('LIST', QUOTAS_PATH);
-  const { keys } = list.status === 200 ? payloadOf(list) : {};
-  const others = (Array.isArray(keys) ? keys.map(String) : []).filter(
-    (name) => !writes.some(({ path }) => path === `${QUOTAS_PATH}/${name}`),
-  );
+  const others = keysIn(list).filter((name) => !writes.some(({ path }) => path === `${QUOTAS_PATH}/${name}`));
   if (others.length > 0) {
     const hint = 'Compare their rates with quotas.yaml, or delete them.';
     findings.push(

@@ -110,9 +110,12 @@ export function describeGaps({ name, unreadable, firstUnreadable, isTruncated }:
   ];
 }
 
+/** A rekey in a server log gives that log a time span, but is not an audit entry. */
+export const hasAuditEntries = ({ from, isOfServer }: LogSummary): boolean => from !== undefined && !isOfServer;
+
 /** Names the logs without any audit entry. That is normal for a Vault standby, and otherwise means a wrong file. */
 export const describeLogsWithoutEntries = (logs: readonly LogSummary[]): string[] =>
-  logs.flatMap(({ name, from, isOfServer }) => (from === undefined || isOfServer ? [`No audit entry in ${name}`] : []));
+  logs.filter((log) => !hasAuditEntries(log)).map(({ name }) => `No audit entry in ${name}`);
 
 export const UNREADABLE_LOG_HINT =
   'Each entry must be whole, in the format json, on one line: see docs/watch.md#log-formats. Check that no collector truncates or drops lines.';

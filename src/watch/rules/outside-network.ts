@@ -2,7 +2,7 @@ import { hash } from 'node:crypto';
 import * as v from 'valibot';
 import { type AuditEntry, isLogin, isRefused, pathInMount, roleOf, whoIs } from '../../vault/audit/entry.ts';
 import { Bounded } from '../bounded.ts';
-import { type Advice, findingOf, fullPath, type Rule } from '../rule.ts';
+import { type Advice, findingOf, fullPath, mountPath, type Rule } from '../rule.ts';
 import { mountType } from './classify.ts';
 
 const ADVICE: Advice = {
@@ -87,11 +87,10 @@ class KnownAppRoles {
 
   learn(entry: AuditEntry): void {
     const { request, response } = entry;
-    const relative = pathInMount(entry);
-    const [, named, rest] = /^role\/([^/]+)(?:\/(.+))?$/.exec(relative) ?? [];
+    const [, named, rest] = /^role\/([^/]+)(?:\/(.+))?$/.exec(pathInMount(entry)) ?? [];
     const name = isLogin(entry) ? roleOf(entry) : named?.toLowerCase();
     if (name === undefined) return;
-    const role = `${fullPath(entry).slice(0, -relative.length)}role/${name}`;
+    const role = `${mountPath(entry)}role/${name}`;
     const isReplaced =
       rest === 'role-id' ? request.operation === 'update' : request.operation === 'delete' && rest === undefined;
     if (isReplaced) for (const [key, one] of this.#roles.entries) if (one === role) this.#roles.delete(key);

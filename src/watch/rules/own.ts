@@ -1,7 +1,7 @@
 import type { OwnRule } from '../../config/watch.ts';
 import { type AuditEntry, pathInMount } from '../../vault/audit/entry.ts';
 import { compilePaths } from '../path-pattern.ts';
-import { type Advice, alike, describeRequest, findingOf, fullPath, isWrite, type Rule } from '../rule.ts';
+import { type Advice, alike, describeRequest, findingOf, fullPath, isWrite, mountPath, type Rule } from '../rule.ts';
 import { createChangeSubjects } from './change-subjects.ts';
 
 /**
@@ -39,7 +39,5 @@ export function ownRule(
 /** Splits the path of a KV secret of version 2 around its `data/`. */
 function splitKvPath(entry: AuditEntry): readonly [mount: string, secret: string] | readonly [] {
   const relative = entry.request.mount_type === 'kv' ? pathInMount(entry) : '';
-  return relative.startsWith('data/')
-    ? [fullPath(entry).slice(0, -relative.length), relative.slice('data/'.length)]
-    : [];
+  return relative.startsWith('data/') ? [mountPath(entry), relative.slice('data/'.length)] : [];
 }

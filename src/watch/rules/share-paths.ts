@@ -2,7 +2,7 @@ import * as v from 'valibot';
 import { type AuditEntry, pathInMount } from '../../vault/audit/entry.ts';
 import { isRecord } from '../../vault/fields.ts';
 import { Bounded } from '../bounded.ts';
-import { fullPath, type Rule } from '../rule.ts';
+import { mountPath, type Rule } from '../rule.ts';
 
 /** A node's envelopes, and the parts of large ones, in a KV engine of version 2. */
 const SHARE_PATH = /^(?:data|subkeys|metadata|delete|undelete|destroy)\/([a-z0-9-]+)\/(?:envelopes|(parts)\/[^/]+)$/;
@@ -39,10 +39,9 @@ export class SharePaths implements Rule {
   find(entry: AuditEntry): ShareRequest | undefined {
     const { path, mount_type: type = 'kv' } = entry.request;
     if (type !== 'kv' || !(path.endsWith('/envelopes') || path.includes('/parts/'))) return undefined;
-    const relative = pathInMount(entry);
-    const [, wallet, parts] = SHARE_PATH.exec(relative) ?? [];
+    const [, wallet, parts] = SHARE_PATH.exec(pathInMount(entry)) ?? [];
     if (wallet === undefined) return undefined;
-    const store = fullPath(entry).slice(0, -relative.length);
+    const store = mountPath(entry);
     const key = `${store} ${wallet}`;
     const evidence = hasNodePolicy(entry, wallet) || (parts === undefined ? hasEnvelopes(entry) : undefined);
     // Once a store is known to hold shares, overwriting them does not change that.
