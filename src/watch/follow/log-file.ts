@@ -1,4 +1,15 @@
-import { closeSync, createReadStream, fstatSync, openSync, readSync, statSync, type Stats } from 'node:fs';
+import {
+  accessSync,
+  closeSync,
+  constants,
+  createReadStream,
+  fstatSync,
+  openSync,
+  readSync,
+  statSync,
+  type Stats,
+} from 'node:fs';
+import { dirname } from 'node:path';
 import { CorruptArchiveError, decompress } from '../../core/files/decompress.ts';
 import { fileError } from '../../core/files/file-faults.ts';
 import { AuditLogParser, type TimedEntry } from '../../vault/audit/parser.ts';
@@ -247,6 +258,12 @@ export class LogFile {
 
 /** Finds the rotated file that a server still writes to if it got no SIGHUP: the log itself is then empty, or older. */
 function findUnreleased(log: string): string[] {
+  try {
+    accessSync(dirname(log), constants.R_OK);
+  } catch {
+    // A user who may read the log need not be allowed to list its folder.
+    return [];
+  }
   const current = statOf(log);
   const modified = (path: string): number => statOf(path)?.mtimeMs ?? 0;
   const rotated = relatives(log).flatMap(({ path, packed }) => (packed || path === log ? [] : [path]));

@@ -1,5 +1,7 @@
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
 import {
+  chmodSync,
   createWriteStream,
   existsSync,
   readdirSync,
@@ -12,7 +14,7 @@ import {
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { callPeer, sharedCluster, temporaryFolder } from '../../support/cluster.ts';
-import { errorCode, quorate, type Running, startQuorate } from '../../support/quorate.ts';
+import { errorCode, PROGRAM, quorate, type Running, startQuorate } from '../../support/quorate.ts';
 import { waitUntil } from '../../support/wait.ts';
 import { WRAPPERS } from '../../vault/audit/wrappers.ts';
 import { callerOf, type Told, toldBy } from '../support.ts';
@@ -152,8 +154,8 @@ describe('quorate watch', () => {
       await callPeer(live.cluster, 0, 'GET', 'sys/internal/ui/mounts');
       return [early, late].every(({ told }) => told.some(({ rule }) => rule === 'audit-log-missing'));
     });
-    const once = await quorate(['watch', '--once', '--format', 'json', log], { cwd: await temporaryFolder() });
-    expect(JSON.parse(once.stdout)).toMatchObject({ alerts: [{ rule: 'audit-log-missing' }] });
+    const evaluated = await quorate(['watch', '--once', '--format', 'json', log], { cwd: await temporaryFolder() });
+    expect(JSON.parse(evaluated.stdout)).toMatchObject({ alerts: [{ rule: 'audit-log-missing' }] });
     await live.cluster.kill(0, 'SIGHUP');
     await waitUntil('both see that it is over', async () => {
       await callPeer(live.cluster, 0, 'GET', 'sys/internal/ui/mounts');
@@ -186,6 +188,24 @@ describe('quorate watch', () => {
     expect([(await ending.ended).status, (await stopped.ended).status]).toEqual([5, 0]);
     pipe.destroy();
     expect(told.map((some) => some.some(({ rule }) => rule === 'audit-log-missing'))).toEqual([true, false]);
+  });
+
+  it('starts on a log in a folder that it may not list', async () => {
+    const [folder, cwd] = [await temporaryFolder(), await temporaryFolder()];
+    const log = join(folder, 'audit.log');
+    writeFileSync(log, readFileSync(shared().cluster.peers[0]!.auditFile));
+    chmodSync(folder, 0o300);
+    // Root may list every folder, unless it lacks these capabilities.
+    const unprivileged =
+      process.getuid?.() === 0 ? ['setpriv', '--bounding-set=-dac_override,-dac_read_search'] : ['env'];
+    const [program, ...args] = [...unprivileged, process.execPath, ...PROGRAM, 'watch', '--state', 'state.json', log];
+    const child = spawn(program, args, { cwd, env: { PATH: process.env['PATH'] }, stdio: 'ignore' });
+    const closed = once(child, 'close');
+    await waitUntil('it has started or failed', () => child.exitCode !== null || existsSync(join(cwd, 'state.json')));
+    child.kill('SIGTERM');
+    const [status] = (await closed) as unknown[];
+    chmodSync(folder, 0o700);
+    expect(status).toBe(0);
   });
 
   it('is one for each state, and does not begin with a damaged one', async () => {
