@@ -1,0 +1,93 @@
+/**
+ * The fixed token role that issues tickets to remote custodians, and its two policies. They are written once, with a
+ * root token. The ceremony login can use the role but cannot change it, so it cannot obtain any other capability.
+ */
+
+/** The name of the token role, and of the only policy that its tokens have. */
+export const TICKET_ROLE = 'quorate-custodian';
+
+/** The policy that lets the ceremony login issue tickets and exchange messages with custodians. */
+export const REMOTE_POLICY = 'ceremony-remote';
+
+export const TICKET_TTL_SECONDS = 8 * 60 * 60;
+
+/**
+ * Returns the writes of the two policies and the role, in order.
+ * @param mount the KV version 2 mount of the ceremony lock.
+ */
+export function ticketRoleWrites(mount: string): readonly { path: string; data: object }[] {
+  return [
+    { path: `sys/policies/acl/${TICKET_ROLE}`, data: { policy: custodianPolicy(mount) } },
+    { path: `sys/policies/acl/${REMOTE_POLICY}`, data: { policy: remotePolicy(mount) } },
+    {
+      path: `auth/token/roles/${TICKET_ROLE}`,
+      data: {
+        allowed_policies: [TICKET_ROLE],
+        token_no_default_policy: true,
+        // A ticket must outlive the token that issued it.
+        orphan: true,
+        renewable: false,
+        token_type: 'service',
+        token_explicit_max_ttl: TICKET_TTL_SECONDS,
+        token_num_uses: 0,
+      },
+    },
+  ];
+}
+
+function custodianPolicy(mount: string): string {
+  return [
+    '# Remote custodians: read the status of an operation and submit a share.',
+    '# OpenBao',
+    ...rotationRules('sys/rotate/root', true),
+    ...rotationRules('sys/rotate/recovery', true),
+    ...rootTokenRules('sys/generate-root-token', true),
+    '# HashiCorp Vault',
+    ...rotationRules('sys/rekey', false),
+    ...rotationRules('sys/rekey-recovery-key', false),
+    ...rootTokenRules('sys/generate-root', false),
+    '# Invitations and receipts',
+    rule(`${mount}/data/remote/+/invitation`, ['read']),
+    rule(`${mount}/data/remote/+/receipts/*`, ['create', 'update']),
+    '',
+  ].join('\n');
+}
+
+function remotePolicy(mount: string): string {
+  return [
+    '# The ceremony login: issue tickets, send invitations and read receipts.',
+    rule(`auth/token/create/${TICKET_ROLE}`, ['create', 'update']),
+    rule(`auth/token/roles/${TICKET_ROLE}`, ['read']),
+    rule(`${mount}/data/remote/*`, ['create', 'read', 'update']),
+    rule(`${mount}/metadata/remote/*`, ['list', 'read', 'delete']),
+    '',
+  ].join('\n');
+}
+
+const rotationRules = (endpoint: string, seesParameters: boolean): string[] => [
+  rule(`${endpoint}/init`, ['read']),
+  shareRule(`${endpoint}/update`, ['update'], seesParameters),
+  // Required parameters would also apply to the read, which has none.
+  shareRule(`${endpoint}/verify`, ['read', 'update'], false),
+];
+
+const rootTokenRules = (endpoint: string, seesParameters: boolean): string[] => [
+  rule(`${endpoint}/attempt`, ['read']),
+  shareRule(`${endpoint}/update`, ['update'], seesParameters),
+];
+
+const rule = (path: string, capabilities: readonly string[]): string =>
+  `path "${path}" { capabilities = ${formatList(capabilities)} }`;
+
+/** Vault 2.0.1 shows policies no parameters of these calls, so `required_parameters` would deny every share there. */
+function shareRule(path: string, capabilities: readonly string[], requiresParameters: boolean): string {
+  return [
+    `path "${path}" {`,
+    `  capabilities = ${formatList(capabilities)}`,
+    ...(requiresParameters ? ['  required_parameters = ["key", "nonce"]'] : []),
+    '  allowed_parameters = { "key" = [], "nonce" = [] }',
+    '}',
+  ].join('\n');
+}
+
+const formatList = (items: readonly string[]): string => `[${items.map((item) => `"${item}"`).join(', ')}]`;
