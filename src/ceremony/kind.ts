@@ -25,6 +25,8 @@ export interface Cluster {
   readonly home?: string;
   /** The namespaces with seals of their own that quorate.yaml names. */
   readonly namespaces?: readonly string[];
+  /** The folders of quorate.yaml and of the roster. The custodians' public keys may be in `keys/` there. */
+  readonly configFolders?: readonly string[];
 }
 
 export interface WalletNodeChoice {

@@ -1,4 +1,5 @@
 import { existsSync } from 'node:fs';
+import { dirname, resolve } from 'node:path';
 import { defined } from '../../../core/defined.ts';
 import type { CeremonySetting } from '../../engine.ts';
 import type { Roster } from '../../roster/schema.ts';
@@ -19,6 +20,7 @@ export async function ceremonyPlace(
 ): Promise<Place> {
   const entered = await context.enter(cluster, logIn, namespace);
   const name = placeName(cluster.name, namespace);
+  const files = [(await context.config())?.file, rosterFile(cluster, namespace)];
   return {
     cluster: {
       name,
@@ -26,6 +28,7 @@ export async function ceremonyPlace(
       ...defined({ namespace }),
       ...(cluster.config?.namespace === undefined ? {} : { home: cluster.config.namespace }),
       namespaces: (cluster.config?.namespaces ?? []).map(({ path }) => path),
+      configFolders: files.flatMap((file) => (file === undefined ? [] : [resolve(context.cwd, dirname(file))])),
     },
     login: (peer) => entered.login(peer),
     enter: (inner) => ceremonyPlace(context, cluster, inner, logIn),
