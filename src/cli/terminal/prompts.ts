@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { styleText } from 'node:util';
+import type { createPromptModule } from 'inquirer';
 import { LeftAtPrompt, QuorateError } from '../../core/errors.ts';
 import { Secret } from '../../core/secret.ts';
 import { createPasting, type Pasting } from './pasting.ts';
@@ -14,6 +15,8 @@ interface PromptStreams {
 }
 
 type Question = Record<string, unknown> & { readonly type: string; readonly message: string };
+
+type PromptModule = ReturnType<typeof createPromptModule>;
 
 const YES_OR_NO = ['yes', 'no'];
 
@@ -30,6 +33,7 @@ export function createPrompts({ stdin, stderr, signal }: PromptStreams): Prompts
   let patience = 0;
 
   async function ask(question: Question, options: PromptOptions = {}): Promise<unknown> {
+    options.signal?.throwIfAborted();
     if (!interactive) {
       throw new QuorateError('terminal-needed', `there is no terminal to ask: ${question.message}`, {
         hint: options.instead === undefined ? 'Run this command at a terminal.' : `Give ${options.instead} instead.`,
@@ -38,8 +42,9 @@ export function createPrompts({ stdin, stderr, signal }: PromptStreams): Prompts
     const { default: inquirer } = await import('inquirer');
     const late = patience > 0 ? AbortSignal.timeout(patience) : undefined;
     const left = watchForLeaving(stdin);
-    const ends = [signal, late, left.signal].filter((one) => one !== undefined);
+    const ends = [signal, late, left.signal, options.signal].filter((one) => one !== undefined);
     const prompt = inquirer.createPromptModule({ input: stdin, output: stderr, signal: AbortSignal.any(ends) });
+    if (options.signal !== undefined) eraseOnAbort(prompt, question.type, options.signal);
     pasting?.stop();
     hush.pause();
     left.begin();
@@ -48,6 +53,7 @@ export function createPrompts({ stdin, stderr, signal }: PromptStreams): Prompts
       return answers['answer'];
     } catch (error) {
       const name = error instanceof Error ? error.name : '';
+      if (name === 'AbortPromptError' && !signal.aborted) options.signal?.throwIfAborted();
       if (name === 'AbortPromptError' && late?.aborted === true && !signal.aborted) {
         throw new QuorateError('deadline-passed', `nobody has answered for ${inMinutes(patience)}`, {
           hint: 'Go on when those who are needed are there. The limit: policy.longest-wait-minutes, or --longest-wait.',
@@ -146,6 +152,22 @@ export function createPrompts({ stdin, stderr, signal }: PromptStreams): Prompts
       );
     },
   };
+}
+
+/**
+ * Erases the prompt only if `signal` ended it. inquirer reads `clearPromptOnDone` when the prompt ends, but copies the
+ * module's options before it starts (14.2.5), so the getter has to be added after that copy.
+ */
+function eraseOnAbort(module: PromptModule, type: string, signal: AbortSignal): void {
+  const builtIn = module.prompts[type] as (question: unknown, context: object) => Promise<unknown>;
+  module.registerPrompt(type, (question: unknown, context?: object) =>
+    builtIn(question, {
+      ...context,
+      get clearPromptOnDone() {
+        return signal.aborted;
+      },
+    }),
+  );
 }
 
 /**

@@ -92,4 +92,9 @@ export type Expected =
 export interface PromptOptions {
   /** The flag that answers this without a terminal, for the error's hint. */
   readonly instead?: string;
+  /**
+   * Withdraws the question: the prompt is erased, typed input is discarded, and the call rejects with `signal.reason`.
+   * Turn `quiet` on first if the rest of a half-typed secret must not be echoed afterwards.
+   */
+  readonly signal?: AbortSignal;
 }
