@@ -16,7 +16,7 @@ interface PromptStreams {
 
 type Question = Record<string, unknown> & { readonly type: string; readonly message: string };
 
-type PromptModule = ReturnType<typeof createPromptModule>;
+type PromptModule = Pick<ReturnType<typeof createPromptModule>, 'prompts'>;
 
 const YES_OR_NO = ['yes', 'no'];
 
@@ -160,14 +160,13 @@ export function createPrompts({ stdin, stderr, signal }: PromptStreams): Prompts
  */
 function eraseOnAbort(module: PromptModule, type: string, signal: AbortSignal): void {
   const builtIn = module.prompts[type] as (question: unknown, context: object) => Promise<unknown>;
-  module.registerPrompt(type, (question: unknown, context?: object) =>
+  module.prompts[type] = (question: unknown, context?: object) =>
     builtIn(question, {
       ...context,
       get clearPromptOnDone() {
         return signal.aborted;
       },
-    }),
-  );
+    });
 }
 
 /**
