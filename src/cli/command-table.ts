@@ -133,8 +133,12 @@ export const COMMANDS: Readonly<Record<string, Entry>> = {
   },
   'custodian': {
     group: 'Ceremonies',
-    summary: 'Decrypt your share, put it on a roster, sign a roster',
+    summary: 'Create your keys, keep and decrypt your shares, sign rosters',
     commands: {
+      init: {
+        summary: 'Create your keys, and the public file that scripts name',
+        load: () => import('../ceremony/commands/custodian/init.ts'),
+      },
       check: {
         summary: 'Check that a public key is usable',
         load: () => import('../ceremony/commands/custodian/check.ts'),

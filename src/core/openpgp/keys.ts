@@ -40,7 +40,7 @@ export const openPgp: OpenPgp = {
 };
 
 async function checkPublicKey(input: Uint8Array, options: PublicKeyOptions): Promise<PublicKeyFacts> {
-  const key = await readOne(input);
+  const key = await readPublicKey(input);
   const fingerprint = key.getFingerprint().toUpperCase();
   checkPrimary(key);
   await checkAlive(key, options.now);
@@ -60,7 +60,8 @@ async function checkPublicKey(input: Uint8Array, options: PublicKeyOptions): Pro
   };
 }
 
-async function readOne(input: Uint8Array): Promise<Key> {
+/** Reads the only public key in a file. @throws QuorateError `key-unusable`. */
+export async function readPublicKey(input: Uint8Array): Promise<Key> {
   const notKey = new QuorateError('key-unusable', 'that is not an OpenPGP public key', {
     hint: 'Export it with `gpg --armor --export FINGERPRINT`.',
   });

@@ -1,4 +1,4 @@
-import { decrypt, decryptKey, type PrivateKey, readMessage, readPrivateKeys } from 'openpgp';
+import { decrypt, decryptKey, type Message, type PrivateKey, readMessage, readPrivateKeys } from 'openpgp';
 import { QuorateError } from '../errors.ts';
 import { looseText } from '../text.ts';
 import { Secret } from '../secret.ts';
@@ -12,11 +12,20 @@ export async function isLocked(keyFile: Uint8Array): Promise<boolean> {
 
 /** See `OpenPgp.decryptWithKeyFile`. */
 export async function decryptWithKeyFile(input: Uint8Array, keyFile: Uint8Array, passphrase?: Secret): Promise<Secret> {
+  const message = await parseMessage(input);
+  return decryptMessage(message, await unlock(await readSecretKey(keyFile), passphrase));
+}
+
+/** @throws QuorateError `share-undecryptable`. */
+export async function parseMessage(input: Uint8Array): Promise<Message<Uint8Array>> {
   const binaryMessage = messageBytes(input);
-  const message = await readMessage({ binaryMessage }).catch(() => {
+  return readMessage({ binaryMessage }).catch(() => {
     throw undecryptable('the message is damaged', 'Take the copy that the ceremony wrote.');
   });
-  const key = await unlock(await readSecretKey(keyFile), passphrase);
+}
+
+/** Decrypts with an unlocked key. The caller wipes the result. @throws QuorateError `share-undecryptable`. */
+export async function decryptMessage(message: Message<Uint8Array>, key: PrivateKey): Promise<Secret> {
   // An id of zeros hides the recipient, who may be anybody.
   const fits = message.getEncryptionKeyIDs().some((id) => /^0+$/.test(id.toHex()) || key.getKeys(id).length > 0);
   if (!fits) throw undecryptable('the message is encrypted to another key', 'Take the file that bears your own name.');
@@ -34,7 +43,8 @@ export async function decryptWithKeyFile(input: Uint8Array, keyFile: Uint8Array,
   }
 }
 
-async function readSecretKey(keyFile: Uint8Array): Promise<PrivateKey> {
+/** @throws QuorateError `key-unusable`. */
+export async function readSecretKey(keyFile: Uint8Array): Promise<PrivateKey> {
   const keys = await (
     isBinary(keyFile) ? readPrivateKeys({ binaryKeys: keyFile }) : readPrivateKeys({ armoredKeys: keyBlock(keyFile) })
   ).catch(() => []);

@@ -1,5 +1,6 @@
 import { generateKeyPairSync, randomBytes } from 'node:crypto';
 import { Secret } from '../../core/secret.ts';
+import { encodeStrings, encodeUint32 } from '../../core/ssh-wire.ts';
 
 export const SSH_KEY_TYPES = ['ecdsa', 'ed25519'] as const;
 
@@ -9,16 +10,6 @@ export interface SshKeyPair {
   /** In a form that ssh-add reads. The caller wipes it. */
   readonly privateKey: Secret;
 }
-
-function uint32(value: number): Buffer {
-  const bytes = Buffer.alloc(4);
-  bytes.writeUInt32BE(value);
-  return bytes;
-}
-
-/** Encodes strings as in RFC 4251, section 5. */
-const encodeStrings = (...parts: readonly (string | Buffer)[]): Buffer =>
-  Buffer.concat(parts.flatMap((part) => [uint32(Buffer.byteLength(part)), Buffer.from(part)]));
 
 const fromJwk = (value = ''): Buffer => Buffer.from(value, 'base64url');
 
@@ -45,7 +36,7 @@ function generateEd25519(): SshKeyPair {
   const file = Buffer.concat([
     Buffer.from('openssh-key-v1\0'),
     encodeStrings('none', 'none', ''),
-    uint32(1),
+    encodeUint32(1),
     encodeStrings(blob, Buffer.concat([keys, padding])),
   ]);
   const label = 'OPENSSH PRIVATE KEY';

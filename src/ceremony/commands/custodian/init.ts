@@ -1,0 +1,200 @@
+import { existsSync } from 'node:fs';
+import { rm } from 'node:fs/promises';
+import { basename, resolve } from 'node:path';
+import * as v from 'valibot';
+import { custodianHome } from '../../custodian/home.ts';
+import { assertNoIdentity, saveIdentity } from '../../custodian/identity.ts';
+import { groupFingerprint, renderScriptEntry } from '../../custodian/script-entry.ts';
+import { fileNameOf, personName } from '../../script.ts';
+import { defineCommand, type OptionValues } from '../../../cli/command.ts';
+import type { Context } from '../../../cli/context.ts';
+import { QuorateError } from '../../../core/errors.ts';
+import { fillExclusive } from '../../../core/files/files.ts';
+import { wrapLines } from '../../../core/layout.ts';
+import { generateCustodianKey, type GeneratedKey } from '../../../core/openpgp/custodian-key.ts';
+import type { AgeRecipients } from '../../../core/programs/age.ts';
+import type { Secret } from '../../../core/secret.ts';
+import { hasPassphraseOption, passphraseOptions, readPassphraseOption } from './passphrase-options.ts';
+
+const MIN_PASSPHRASE_CHARACTERS = 12;
+const PUBLIC_FILE_MODE = 0o644;
+
+const options = {
+  'name': { value: 'NAME', description: 'your name, as scripts will have it; a prompt asks otherwise' },
+  'output': { value: 'FILE', description: 'the new public file (default: your-name.asc)' },
+  ...passphraseOptions,
+  'age-recipient': {
+    value: 'KEY',
+    repeat: true,
+    description: 'protect the key with age instead of a passphrase: an age, SSH or plugin public key, or its file',
+  },
+  'age-identity': {
+    value: 'FILE',
+    repeat: true,
+    description: 'the age identity or SSH private key that unlocks it; the path is remembered',
+  },
+} as const;
+
+type Values = OptionValues<typeof options>;
+
+interface ProtectedKey extends Omit<GeneratedKey, 'secretKey'> {
+  readonly secretKey: Uint8Array;
+}
+
+/** `quorate custodian init`: creates a custodian's keys without gpg, and writes the public file that scripts name. */
+export const command = defineCommand({
+  options,
+  examples: [
+    { command: 'quorate custodian init --name "Alice Example"', text: 'asks for a new passphrase' },
+    {
+      command: 'quorate custodian init --name "Alice Example" --age-identity ~/.ssh/id_ed25519',
+      text: 'your SSH key unlocks the custodian key, through the age program',
+    },
+  ],
+  async run(context, values) {
+    const home = custodianHome(context.env);
+    assertNoIdentity(home);
+    const age = readAgeOptions(context, values);
+    const name = await readName(context, values.name);
+    const output = values.output ?? `${fileNameOf(name)}.asc`;
+    const publicFile = resolve(context.cwd, output);
+    if (existsSync(publicFile)) {
+      throw new QuorateError('file-exists', `${output} already exists`, { hint: 'Name a new file with --output.' });
+    }
+    const key = await (age === undefined
+      ? protectWithPassphrase(context, name, values)
+      : protectWithAge(context, name, age));
+    const identity = { name, pgp: key.fingerprint, ssh: key.ssh.fingerprint };
+    const protection =
+      age === undefined
+        ? ({ protection: 'passphrase' } as const)
+        : ({ 'protection': 'age', 'age-identities': [...age.identityFiles] } as const);
+    // The public file first: a failure there must not leave an identity that blocks the next try.
+    await fillExclusive(publicFile, async (handle) => {
+      await handle.writeFile(key.publicKey);
+      await handle.chmod(PUBLIC_FILE_MODE);
+    });
+    await saveIdentity(home, { ...identity, ...protection }, key).catch(async (error: unknown) => {
+      await rm(publicFile, { force: true });
+      throw error;
+    });
+    const entry = {
+      name,
+      pgp: { file: `keys/${basename(publicFile)}`, fingerprint: groupFingerprint(identity.pgp) },
+      ssh: { fingerprint: identity.ssh },
+    };
+    context.output.result({ ...identity, protection: protection.protection, publicFile, home, entry }, () => [
+      ...wrapLines(`Created the custodian key of ${name}.`),
+      '',
+      ...wrapLines(`1. Send ${output} and this entry for the script to your administrator:`, 80),
+      '',
+      ...renderScriptEntry(entry),
+      '',
+      '2. Read this fingerprint to your administrator on the telephone:',
+      `   ${entry.pgp.fingerprint}`,
+      '',
+      '3. Back up this folder now, and after each ceremony that gives you a share:',
+      `   ${home}`,
+      `   Without it and your ${age === undefined ? 'passphrase' : 'age identity'}, you cannot decrypt your shares.`,
+    ]);
+    return undefined;
+  },
+});
+
+async function readName({ prompts }: Context, given: string | undefined): Promise<string> {
+  const check = (text: string): true | string => v.safeParse(personName, text.trim()).issues?.[0].message ?? true;
+  const name = given ?? (await prompts.text('Your name, as scripts will have it', { instead: '--name NAME', check }));
+  const problem = check(name);
+  if (problem === true) return v.parse(personName, name.trim());
+  throw new QuorateError('usage', `invalid --name: ${problem}`, { hint: 'Example: --name "Alice Example"' });
+}
+
+/** @returns undefined when the key is to have a passphrase. */
+function readAgeOptions({ cwd }: Context, values: Values): AgeRecipients | undefined {
+  const { 'age-recipient': recipients = [], 'age-identity': identities = [] } = values;
+  if (recipients.length + identities.length === 0) return undefined;
+  if (hasPassphraseOption(values)) {
+    throw new QuorateError('usage', 'a custodian key is protected by a passphrase or by age, not by both', {
+      hint: 'Leave out the passphrase option, or the age options.',
+    });
+  }
+  // Neither is passed on or quoted: it may be the secret key itself.
+  const isKey = (text: string): boolean => /^(?:age1[a-z0-9]|ssh-(?:ed25519|rsa) )/.test(text);
+  const isFile = (text: string): boolean => existsSync(resolve(cwd, text));
+  if (!recipients.every((one) => isKey(one) || isFile(one))) {
+    throw new QuorateError('usage', '--age-recipient is neither a public key nor an existing file', {
+      hint: 'Give a key that starts with age1, ssh-ed25519 or ssh-rsa, or a file such as ~/.ssh/id_ed25519.pub.',
+    });
+  }
+  if (!identities.every(isFile)) {
+    throw new QuorateError('file-missing', 'the file of --age-identity does not exist', {
+      hint: 'Give the path of an age identity file or SSH private key, not the key itself.',
+    });
+  }
+  return {
+    keys: recipients.filter((one) => !isFile(one)),
+    keyFiles: recipients.filter(isFile).map((one) => resolve(cwd, one)),
+    identityFiles: identities.map((one) => resolve(cwd, one)),
+  };
+}
+
+async function protectWithAge(context: Context, name: string, recipients: AgeRecipients): Promise<ProtectedKey> {
+  const { age } = await context.programs();
+  const { keys, keyFiles, identityFiles } = recipients;
+  const key = await generateCustodianKey(name);
+  try {
+    const named = keys.length + keyFiles.length > 0 ? { ...recipients, identityFiles: [] } : recipients;
+    const secretKey = await age.encrypt(key.secretKey, named, context.signal);
+    if (identityFiles.length === 0) {
+      context.output.warn(
+        'Not tested: that you can unlock this key. Set QUORATE_AGE_IDENTITY to your identity file whenever you use it.',
+      );
+    } else {
+      // age authenticates the plaintext, so a decryption that succeeds proves that the key can be unlocked.
+      (await age.decrypt(secretKey, identityFiles, context.signal)).wipe();
+    }
+    return { ...key, secretKey };
+  } finally {
+    key.secretKey.wipe();
+  }
+}
+
+async function protectWithPassphrase(context: Context, name: string, values: Values): Promise<ProtectedKey> {
+  const passphrase = (await readPassphraseOption(context.cwd, values)) ?? (await askNewPassphrase(context));
+  try {
+    if (isTooShort(passphrase)) {
+      throw new QuorateError('usage', `the passphrase has fewer than ${MIN_PASSPHRASE_CHARACTERS} characters`, {
+        hint: 'Use a longer one, such as six random words.',
+      });
+    }
+    const key = await generateCustodianKey(name, passphrase);
+    return { ...key, secretKey: key.secretKey.expose((bytes) => bytes.slice()) };
+  } finally {
+    passphrase.wipe();
+  }
+}
+
+/** Counts the bytes that start a character in UTF-8. */
+const isTooShort = (passphrase: Secret): boolean =>
+  passphrase.expose((bytes) => bytes.reduce((count, byte) => count + ((byte & 0xc0) === 0x80 ? 0 : 1), 0)) <
+  MIN_PASSPHRASE_CHARACTERS;
+
+async function askNewPassphrase({ prompts, output }: Context): Promise<Secret> {
+  const instead = '--passphrase-file FILE or --age-identity FILE';
+  for (;;) {
+    const first = await prompts.secret('New passphrase for your custodian key', { instead });
+    let second: Secret | undefined;
+    try {
+      if (isTooShort(first)) {
+        output.say(`  Use at least ${MIN_PASSPHRASE_CHARACTERS} characters; six random words are a good choice.`);
+        continue;
+      }
+      second = await prompts.secret('The new passphrase again');
+      if (first.equals(second)) return first.clone();
+      output.say('  The two passphrases differ. Try again.');
+    } finally {
+      first.wipe();
+      second?.wipe();
+    }
+  }
+}

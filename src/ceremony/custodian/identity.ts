@@ -1,0 +1,87 @@
+import { existsSync } from 'node:fs';
+import { mkdtemp, rename, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import * as v from 'valibot';
+import { parseDocument, renderYaml } from '../../core/documents/document.ts';
+import { QuorateError } from '../../core/errors.ts';
+import { fileError } from '../../core/files/file-faults.ts';
+import { readText, syncFolder, writeExclusive } from '../../core/files/files.ts';
+import { makeFolder } from '../../core/files/make-folder.ts';
+import { personName } from '../script.ts';
+
+const FOLDER = 'identity';
+const DESCRIPTION_FILE = 'identity.yaml';
+const PUBLIC_KEY_FILE = 'public.asc';
+const SECRET_KEY_FILES = { passphrase: 'secret.asc', age: 'secret.asc.age' } as const;
+
+const descriptionSchema = v.object({
+  'name': personName,
+  'pgp': v.pipe(v.string(), v.regex(/^[0-9A-F]{40}$/)),
+  'ssh': v.pipe(v.string(), v.regex(/^SHA256:[A-Za-z0-9+/]{43}$/)),
+  'protection': v.picklist(['passphrase', 'age']),
+  /** Absolute paths of the files that `age --identity` is given. */
+  'age-identities': v.optional(v.pipe(v.array(v.string()), v.readonly())),
+});
+
+type IdentityDescription = v.InferOutput<typeof descriptionSchema>;
+
+/** The key that `custodian init` created on this machine. */
+export interface CustodianIdentity extends IdentityDescription {
+  readonly publicKeyFile: string;
+  readonly secretKeyFile: string;
+}
+
+/** @returns undefined when there is none. @throws QuorateError `document-invalid`, `file-missing`, `file-invalid`. */
+export async function loadIdentity(home: string): Promise<CustodianIdentity | undefined> {
+  const folder = join(home, FOLDER);
+  if (!existsSync(folder)) return undefined;
+  const file = join(folder, DESCRIPTION_FILE);
+  return withFiles(folder, parseDocument(await readText(file), descriptionSchema, { file }));
+}
+
+/** @throws QuorateError `file-exists`. */
+export function assertNoIdentity(home: string): void {
+  if (!existsSync(join(home, FOLDER))) return;
+  throw new QuorateError('file-exists', `there is already a custodian key in ${home}`, {
+    hint: 'It is never overwritten, because your shares need it. `quorate custodian check` shows it. For a second key, set QUORATE_CUSTODIAN_HOME to another folder.',
+  });
+}
+
+/**
+ * Stores an identity completely or not at all. `keys.secretKey` is already encrypted.
+ * @throws QuorateError `file-exists`, `file-invalid`.
+ */
+export async function saveIdentity(
+  home: string,
+  description: IdentityDescription,
+  keys: { readonly publicKey: string; readonly secretKey: Uint8Array },
+): Promise<CustodianIdentity> {
+  await makeFolder(home);
+  const folder = join(home, FOLDER);
+  const draft = await mkdtemp(`${folder}.new-`).catch((error: unknown) => {
+    throw fileError(home, error);
+  });
+  try {
+    const { publicKeyFile, secretKeyFile } = withFiles(draft, description);
+    await writeExclusive(secretKeyFile, keys.secretKey);
+    await writeExclusive(publicKeyFile, keys.publicKey);
+    await writeExclusive(join(draft, DESCRIPTION_FILE), renderYaml(description));
+    // A rename never replaces a folder that has files in it.
+    await rename(draft, folder).catch((error: unknown) => {
+      assertNoIdentity(home);
+      throw fileError(folder, error);
+    });
+  } finally {
+    await rm(draft, { recursive: true, force: true });
+  }
+  await syncFolder(home);
+  return withFiles(folder, description);
+}
+
+function withFiles(folder: string, description: IdentityDescription): CustodianIdentity {
+  return {
+    ...description,
+    publicKeyFile: join(folder, PUBLIC_KEY_FILE),
+    secretKeyFile: join(folder, SECRET_KEY_FILES[description.protection]),
+  };
+}

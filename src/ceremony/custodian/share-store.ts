@@ -1,0 +1,200 @@
+import { createHash } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import { readdir, rm } from 'node:fs/promises';
+import { dirname, join, resolve } from 'node:path';
+import * as v from 'valibot';
+import { QuorateError } from '../../core/errors.ts';
+import { fileError } from '../../core/files/file-faults.ts';
+import { ifThere, readBounded, readText, replaceFile, syncFolder } from '../../core/files/files.ts';
+import { makeFolder } from '../../core/files/make-folder.ts';
+import { parseJson } from '../remote/armour.ts';
+import { CLUSTER_NAME, type Roster, type RosterEntry, rosterSchema } from '../roster/schema.ts';
+import { fileNameOf } from '../script.ts';
+
+/*
+ * shares/CLUSTER/generation-N-ID.pgp   the OpenPGP message, as it was issued
+ * shares/CLUSTER/generation-N-ID.json  its description
+ * shares/CLUSTER/in-effect.json        the roster of the last completed ceremony
+ *
+ * ID is the start of the message's SHA-256, so that two shares of one generation never have the same name.
+ */
+
+const ID_LENGTH = 12;
+const DESCRIPTION_NAME = /^generation-\d+-([0-9a-f]+)\.json$/;
+const ROSTER_FILE = 'in-effect.json';
+
+type ShareFingerprint = RosterEntry['fingerprint'];
+
+export interface StoredShare {
+  /** `prod-eu`, or `prod-eu/team/a` for a namespace. */
+  readonly cluster: string;
+  readonly generation: number;
+  readonly holder: string;
+  readonly ceremony?: string | undefined;
+  readonly x: string;
+  readonly fingerprint: ShareFingerprint;
+  /** The absolute path of the OpenPGP message. */
+  readonly file: string;
+}
+
+const descriptionSchema = v.object({
+  cluster: v.pipe(v.string(), v.regex(CLUSTER_NAME)),
+  generation: v.pipe(v.number(), v.integer(), v.minValue(1)),
+  holder: v.string(),
+  ceremony: v.optional(v.string()),
+  x: v.string(),
+  /** Every proof has a new salt, and the roster keeps only one of them. */
+  fingerprints: v.array(v.object({ salt: v.string(), sha256: v.string() })),
+  storedAt: v.pipe(v.string(), v.isoTimestamp()),
+  /** Set once a roster in effect has listed the share. */
+  wasInEffect: v.boolean(),
+});
+
+export type StoreEntry = v.InferOutput<typeof descriptionSchema> & { readonly id: string; readonly file: string };
+
+const markSchema = v.object({ markedAt: v.pipe(v.string(), v.isoTimestamp()), roster: rosterSchema });
+
+export type MarkedRoster = v.InferOutput<typeof markSchema>;
+
+/**
+ * Stores an encrypted share, syncs it and reads it back. Saving it again changes nothing, and it never replaces another.
+ * @throws QuorateError `file-invalid`.
+ */
+export async function saveShare(
+  home: string,
+  share: Omit<StoredShare, 'file'>,
+  message: Uint8Array,
+): Promise<StoredShare> {
+  const { fingerprint, ...facts } = share;
+  const folder = clusterFolder(home, share.cluster);
+  await makeFolder(folder);
+  const id = createHash('sha256').update(message).digest('hex').slice(0, ID_LENGTH);
+  const file = join(folder, `generation-${share.generation}-${id}.pgp`);
+  const isStored = async (): Promise<boolean> =>
+    Buffer.from(message).equals((await ifThere(readBounded(file))) ?? new Uint8Array());
+  // Other bytes under this name can only be a damaged copy of this message.
+  if (!(await isStored())) await replaceFile(file, message);
+  if (!(await isStored())) {
+    throw new QuorateError('file-invalid', `${file} does not read back as it was written`, {
+      hint: 'Check the disk, or set QUORATE_CUSTODIAN_HOME to a folder on another one.',
+    });
+  }
+  const known = await readEntry(descriptionPath(file), id).catch(() => undefined);
+  if (known === undefined || !isListed(known, [share])) {
+    const entry = known ?? { ...facts, id, file, storedAt: new Date().toISOString(), wasInEffect: false };
+    await writeEntry({ ...entry, fingerprints: [...(known?.fingerprints ?? []), fingerprint] });
+  }
+  // The folders may be new too.
+  for (const parent of [dirname(folder), resolve(home)]) await syncFolder(parent);
+  return { ...share, file };
+}
+
+/** Finds the stored share that is the roster's current one for `holder`; the latest copy, if there are several. */
+export async function findShare(home: string, roster: Roster, holder: string): Promise<StoredShare | undefined> {
+  const listed = roster.shares.find((one) => fileNameOf(one.holder) === fileNameOf(holder));
+  if (listed === undefined) return undefined;
+  const { entries } = await readStore(home);
+  const entry = entries.findLast((one) => isListed(one, [listed]));
+  if (entry === undefined) return undefined;
+  const { cluster, generation, ceremony, x, file } = entry;
+  return { cluster, generation, holder: entry.holder, ceremony, x, fingerprint: listed.fingerprint, file };
+}
+
+/** Records that a ceremony has completed with this roster in effect. The reviewed roster may be older for a while. */
+export async function markLive(home: string, roster: Roster): Promise<void> {
+  const folder = clusterFolder(home, roster.cluster);
+  await makeFolder(folder);
+  await writeJson(join(folder, ROSTER_FILE), { markedAt: new Date().toISOString(), roster });
+  await markListedShares(home, roster);
+}
+
+/** Notes which shares a roster lists, so that they are still known as old when the cluster is initialised again. */
+export async function markListedShares(home: string, roster: Roster): Promise<void> {
+  const listed = [...roster.shares, ...(roster.previous ?? [])];
+  for (const entry of (await readStore(home)).entries) {
+    if (!entry.wasInEffect && isListed(entry, listed)) await writeEntry({ ...entry, wasInEffect: true });
+  }
+}
+
+/** Returns the roster that `markLive` was last given for a cluster. @throws QuorateError `file-invalid`. */
+export async function readMarkedRoster(home: string, cluster: string): Promise<MarkedRoster | undefined> {
+  const mark = await ifThere(readJson(join(clusterFolder(home, cluster), ROSTER_FILE), markSchema));
+  // Two names that differ in case share a folder on macOS.
+  return mark?.roster.cluster === cluster ? mark : undefined;
+}
+
+/** Lists the shares in the order in which they were stored. One damaged file does not hide the others. */
+export async function readStore(
+  home: string,
+): Promise<{ readonly entries: readonly StoreEntry[]; readonly damaged: readonly string[] }> {
+  const entries: StoreEntry[] = [];
+  const damaged: string[] = [];
+  const root = resolve(home, 'shares');
+  for (const cluster of await listFolder(root)) {
+    for (const name of await listFolder(join(root, cluster))) {
+      const path = join(root, cluster, name);
+      const [, id] = DESCRIPTION_NAME.exec(name) ?? [];
+      if (name.endsWith('.pgp') && !existsSync(descriptionPath(path))) damaged.push(path);
+      if (id === undefined) continue;
+      const entry = await readEntry(path, id).catch(() => undefined);
+      if (entry === undefined) damaged.push(path.replace(/\.json$/, '.pgp'));
+      else entries.push(entry);
+    }
+  }
+  return { entries: entries.toSorted((a, b) => a.storedAt.localeCompare(b.storedAt)), damaged };
+}
+
+export async function deleteShare({ file }: StoreEntry): Promise<void> {
+  for (const path of [file, descriptionPath(file)]) {
+    await rm(path, { force: true }).catch((error: unknown) => {
+      throw fileError(path, error);
+    });
+  }
+  await syncFolder(dirname(file));
+}
+
+/** Tells whether one of a roster's entries has a fingerprint of this share. */
+export function isListed(entry: StoreEntry, listed: readonly { readonly fingerprint: ShareFingerprint }[]): boolean {
+  return listed.some(({ fingerprint }) =>
+    entry.fingerprints.some(({ salt, sha256 }) => salt === fingerprint.salt && sha256 === fingerprint.sha256),
+  );
+}
+
+function clusterFolder(home: string, cluster: string): string {
+  if (!CLUSTER_NAME.test(cluster)) throw new QuorateError('usage', "the cluster's name has invalid characters");
+  return resolve(home, 'shares', cluster.replaceAll('/', '+'));
+}
+
+const descriptionPath = (file: string): string => file.replace(/\.pgp$/, '.json');
+
+async function listFolder(folder: string): Promise<readonly string[]> {
+  return readdir(folder).catch((error: unknown) => {
+    if (['ENOENT', 'ENOTDIR'].includes((error as NodeJS.ErrnoException).code ?? '')) return [];
+    throw fileError(folder, error);
+  });
+}
+
+async function readEntry(path: string, id: string): Promise<StoreEntry> {
+  const file = path.replace(/\.json$/, '.pgp');
+  const message = await readBounded(file);
+  if (!createHash('sha256').update(message).digest('hex').startsWith(id)) throw damagedFile(file);
+  return { ...(await readJson(path, descriptionSchema)), id, file };
+}
+
+async function writeEntry({ id: _, file, ...description }: StoreEntry): Promise<void> {
+  await writeJson(descriptionPath(file), v.parse(descriptionSchema, description));
+}
+
+async function readJson<S extends v.GenericSchema>(path: string, schema: S): Promise<v.InferOutput<S>> {
+  const parsed = v.safeParse(schema, parseJson(await readText(path)));
+  if (!parsed.success) throw damagedFile(path);
+  return parsed.output;
+}
+
+async function writeJson(path: string, value: unknown): Promise<void> {
+  await replaceFile(path, `${JSON.stringify(value, undefined, 2)}\n`);
+}
+
+function damagedFile(path: string): QuorateError {
+  return new QuorateError('file-invalid', `${path} is damaged`, { hint: 'Restore it from your backup.' });
+}
