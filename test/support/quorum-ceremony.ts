@@ -96,6 +96,7 @@ export function prepareQuorum(options: QuorumOptions): QuorumCeremony {
       now: options.now ?? (() => new Date()),
       checkPublicKey: noKeys,
       discardedKey: noKeys,
+      encryptToKey: noKeys,
     },
     login: (peer: Peer) => {
       const token = Secret.fromText(options.token);

@@ -23,6 +23,7 @@ const keyOf = (fingerprint: string): PublicKeyFacts => ({
 export const PAPER_KEYS: Omit<CeremonyTools, 'now'> = {
   checkPublicKey: (bytes) => Promise.resolve(keyOf(Buffer.from(bytes).toString())),
   discardedKey: () => Promise.resolve(keyOf('D'.repeat(40))),
+  encryptToKey: () => Promise.reject(new Error('a paper key cannot encrypt')),
 };
 
 /** Custodians with such keys. */

@@ -12,6 +12,7 @@ export async function ceremonyTools(context: Context): Promise<CeremonyTools> {
     now: () => new Date(),
     checkPublicKey: (bytes, options) => openpgp.checkPublicKey(bytes, options),
     discardedKey: () => openpgp.discardedKey(),
+    encryptToKey: (plaintext, key) => openpgp.encryptToKey(plaintext, key),
   };
 }
 

@@ -61,7 +61,7 @@ export async function collectRemotely(
       continue;
     }
     await run.record({ event: 'share.refused', reason: 'shares-wrong', peer });
-    run.people.say(`  ${wrongSet(peer).message}. All must be given again.`);
     if (refusalIsAnswer) return { kind: 'wrong set' };
+    run.people.say(`  ${wrongSet(peer).message}. All must be given again.`);
   }
 }

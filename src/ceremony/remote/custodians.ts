@@ -1,15 +1,25 @@
 import type { Invitation } from './invitation.ts';
 import type { Receipt } from './receipt.ts';
+import type { SessionKey } from './session-key.ts';
+import type { SessionTickets } from './session-tickets.ts';
+import type { Status } from './status.ts';
+
+/** The state of the latest invitation, as the custodians are told it. */
+export type Progress = Pick<Status, 'state' | 'received' | 'refused'>;
 
 /**
  * The way to custodians who take part from their own machines, as a ceremony sees it: invitations go out, receipts
  * come in. No share takes it.
  */
 export interface RemoteCustodians {
+  readonly key: SessionKey;
+  /** Set by the first invitation that needs tickets. */
+  tickets?: SessionTickets | undefined;
   /** Hands out an invitation, with the words that people compare. */
-  invite(invitation: Invitation): Promise<void>;
+  invite(invitation: Invitation, progress: Progress): Promise<void>;
+  report(progress: Progress): Promise<void>;
   /**
-   * The next line that was handed in, be it pasted or a file; undefined when none came within `patience` milliseconds,
+   * The next line that was handed in, by any channel; undefined when none came within `patience` milliseconds,
    * and null when people say that none will come. @throws QuorateError `cancelled`.
    */
   next(patience: number): Promise<string | undefined | null>;

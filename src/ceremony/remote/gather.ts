@@ -1,12 +1,12 @@
 import { assertFault, QuorateError } from '../../core/errors.ts';
 import type { Run } from '../kind.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
-import type { RemoteCustodians } from './custodians.ts';
+import type { Progress, RemoteCustodians } from './custodians.ts';
 import { checkReceipt, isLate, type Signer } from './check.ts';
 import type { Invitation } from './invitation.ts';
-import { invite, noteTickets } from './inviting.ts';
+import { createInvitation, noteTickets } from './inviting.ts';
 import { keepLate, keepReceipt, keptReceipts } from './keeping.ts';
-import { answerLines, mayCount, parseReceipt, type ReceiptBody } from './receipt.ts';
+import { answerLines, mayCount, parseReceipt, type ReceiptBody, receiptLineDigest } from './receipt.ts';
 import type { Task } from './task.ts';
 
 const POLL = 1000;
@@ -15,6 +15,9 @@ const TELL_AFTER = 5000;
 const FELL_WAIT = 10_000;
 /** After the servers have said that all is done; from then on a receipt only explains it. */
 const LOST_AFTER = 900_000;
+/** When more custodians answer than are needed, a surplus receipt can overtake the one that has the result. */
+const CLEAR_RECEIPT_WAIT_MS = 5000;
+const MAX_REPORTED_REFUSALS = 20;
 
 /** Where the servers stand, which is what decides; receipts say who, and bring what only one of them was told. */
 export interface Standing {
@@ -35,6 +38,8 @@ interface Gathering {
   readonly set: ShareSet;
   /** Whose receipts count; the roster's holders when left out. */
   readonly signers?: readonly Signer[];
+  /** The generation of the shares that a proof is about. */
+  readonly generation?: number | undefined;
   look(held: readonly ReceiptBody[]): Promise<Standing>;
   /** One more check of a genuine receipt before it is kept. Its error refuses the receipt. */
   readonly admit?: (receipt: ReceiptBody) => Promise<void>;
@@ -57,8 +62,34 @@ interface Gathered {
  */
 export async function gather(run: Run, remote: RemoteCustodians, gathering: Gathering): Promise<Gathered> {
   const signers = gathering.signers ?? signersOf(gathering.set);
-  const invitation = await invite(run, remote, gathering, signers);
-  const held = await heldBefore(run, invitation);
+  const invitation = await createInvitation(run, remote, gathering, signers);
+  const receipts: Receipts = { held: await heldBefore(run, invitation), refused: [] };
+  await remote.invite(invitation, describeProgress('collecting', receipts));
+  try {
+    return await collectReceipts(run, remote, invitation, { ...gathering, signers }, receipts);
+  } finally {
+    await remote.report(describeProgress('working', receipts));
+  }
+}
+
+/** The receipts of one invitation so far. */
+interface Receipts {
+  readonly held: ReceiptBody[];
+  readonly refused: Progress['refused'];
+}
+
+function describeProgress(state: Progress['state'], { held, refused }: Receipts): Progress {
+  return { state, received: held.map(({ custodian }) => custodian), refused: refused.slice(-MAX_REPORTED_REFUSALS) };
+}
+
+async function collectReceipts(
+  run: Run,
+  remote: RemoteCustodians,
+  invitation: Invitation,
+  gathering: Gathering & { readonly signers: readonly Signer[] },
+  receipts: Receipts,
+): Promise<Gathered> {
+  const { held } = receipts;
   let [top, said, movedAt, overAt] = [0, 0, Date.now(), 0];
   let fellAt: number | undefined;
   for (;;) {
@@ -75,7 +106,8 @@ export async function gather(run: Run, remote: RemoteCustodians, gathering: Gath
     top = Math.max(top, counted);
     const missing = counted - given;
     if (over && overAt === 0) overAt = Date.now();
-    if (over && missing <= 0) {
+    const isOvertaken = over && mayBeOvertaken(gathering.signers, held, counted);
+    if (over && missing <= 0 && !(isOvertaken && Date.now() - overAt < CLEAR_RECEIPT_WAIT_MS)) {
       await noteTickets(run, invitation);
       return { kind: 'over', receipts: held };
     }
@@ -85,10 +117,19 @@ export async function gather(run: Run, remote: RemoteCustodians, gathering: Gath
     }
     const text = over && Date.now() - overAt > LOST_AFTER ? null : await remote.next(POLL);
     if (text === undefined) continue;
-    if (text !== null) await take(run, remote, invitation, { ...gathering, signers }, held, text);
-    else if (over) return await giveUp(run, held, missing);
-    else return { kind: 'nobody', receipts: held };
+    if (text === null) {
+      if (!over) return { kind: 'nobody', receipts: held };
+      return missing > 0 ? await giveUp(run, held, missing) : { kind: 'over', receipts: held };
+    }
+    await take(run, remote, invitation, gathering, receipts, text);
+    await remote.report(describeProgress('collecting', receipts));
   }
+}
+
+/** Whether an unclear receipt may be standing in for a clear one that is still on its way. */
+function mayBeOvertaken(signers: readonly Signer[], held: readonly ReceiptBody[], counted: number): boolean {
+  const clear = held.filter(({ said }) => said.some(({ answer }) => answer !== 'unclear' && answer !== 'refused'));
+  return clear.length < counted && held.length < signers.length;
 }
 
 /** Receipts from before an interruption that still count; whoever proves is asked again for what was not accepted. */
@@ -121,7 +162,7 @@ async function take(
   remote: RemoteCustodians,
   invitation: Invitation,
   { signers, admit }: Gathering & { readonly signers: readonly Signer[] },
-  held: ReceiptBody[],
+  { held, refused }: Receipts,
   text: string,
 ): Promise<void> {
   let who: string | undefined;
@@ -142,6 +183,7 @@ async function take(
     run.people.say(`  receipt of ${who}: ${answerLines(receipt.body).join('; ')}`);
   } catch (error) {
     assertFault(error);
+    refused.push({ digest: receiptLineDigest(text), code: error.code });
     await run.record({ event: 'share.refused', who, reason: error.code });
     run.people.say(`  refused: ${error.message}`);
     if (error.hint !== undefined) run.people.say(`  ${error.hint}`);

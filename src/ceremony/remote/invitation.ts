@@ -4,6 +4,8 @@ import { canonicalJson, sha256 } from '../record/line.ts';
 import { digestWords } from '../record/words.ts';
 import { rosterSchema } from '../roster/schema.ts';
 import { fromLine, parseJson, toLine } from './armour.ts';
+import { hasValidSignature, sessionSchema } from './session-key.ts';
+import { personName } from '../script.ts';
 import { taskSchema } from './task.ts';
 
 /**
@@ -36,6 +38,12 @@ const invitation = v.strictObject({
   wanted: text(100),
   roster: v.optional(rosterSchema),
   rehearsal: v.boolean(),
+  /** The generation of the shares that a proof is about. */
+  generation: v.optional(v.pipe(v.number(), v.safeInteger(), v.minValue(1))),
+  /** Armoured OpenPGP messages, each with one custodian's ticket. */
+  tickets: v.optional(v.array(v.strictObject({ holder: personName, ciphertext: v.string() }))),
+  /** Missing in the invitations of versions whose `join` took part in one step only. */
+  session: v.optional(sessionSchema),
 });
 
 export type Invitation = v.InferOutput<typeof invitation>;
@@ -44,16 +52,28 @@ const KIND = 'quorate-invitation';
 /** 96 bits: more than anybody can search for, few enough to be read over a telephone. */
 const WORDS = 12;
 
+/** Returns the invitation as a custodian will parse it, so that its signature holds there. @throws QuorateError `bug`. */
+export function normaliseInvitation(one: Invitation): Invitation {
+  const checked = v.safeParse(invitation, one);
+  if (checked.success) return checked.output;
+  throw new QuorateError('bug', 'an invitation does not match its schema');
+}
+
 /** The one line. @throws QuorateError `bug` when a field is not what it must be. */
 export function renderInvitation(one: Invitation): string {
-  if (!v.is(invitation, one)) throw new QuorateError('bug', 'an invitation is not what an invitation must be');
-  return toLine(KIND, canonicalJson(one));
+  return toLine(KIND, canonicalJson(normaliseInvitation(one)));
 }
 
 /** @throws QuorateError `invitation-invalid`; nothing of the line is quoted, for it could be a share. */
 export function parseInvitation(line: string): Invitation {
   const checked = v.safeParse(invitation, parseJson(fromLine(KIND, line)));
-  if (checked.success) return checked.output;
+  if (checked.success) {
+    const { session } = checked.output;
+    if (session === undefined || hasValidSignature('invitation', { ...checked.output, session })) return checked.output;
+    throw new QuorateError('invitation-invalid', 'the invitation was changed after it was signed', {
+      hint: 'Give no share, and call the administrator.',
+    });
+  }
   throw new QuorateError('invitation-invalid', 'that is not an invitation', {
     hint: 'It is the file, or the one line from quorate-invitation: on, that the administrator hands out. Never paste a share.',
   });
@@ -64,9 +84,16 @@ export function invitationDigest(one: Invitation): string {
   return sha256(canonicalJson(one));
 }
 
-/** What the administrator and the custodian compare over the telephone. */
+/** The digest of the parts that all invitations of one session share: the ceremony, its script and the signing key. */
+export function sessionDigest(one: Invitation): string {
+  if (one.session === undefined) return invitationDigest(one);
+  const { ceremony, administrator = '', rehearsal, session } = one;
+  return sha256(canonicalJson([ceremony, scriptDigest(one), administrator, rehearsal, session.key, session.started]));
+}
+
+/** The words that the administrator and the custodian compare over the telephone, once for a session. */
 export function invitationWords(one: Invitation): readonly string[] {
-  return digestWords(invitationDigest(one)).slice(0, WORDS);
+  return digestWords(sessionDigest(one)).slice(0, WORDS);
 }
 
 /** Whether what a person typed names all of the words. */

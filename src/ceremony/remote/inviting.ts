@@ -1,10 +1,10 @@
 import { join } from 'node:path';
 import { defined } from '../../core/defined.ts';
-import { isQuorateError, QuorateError, rethrowBug } from '../../core/errors.ts';
+import { assertFault, isQuorateError, QuorateError, rethrowBug } from '../../core/errors.ts';
 import { readText } from '../../core/files/files.ts';
 import type { Run } from '../kind.ts';
 import { clusterLeader } from '../leadership.ts';
-import { surveyCluster } from '../survey.ts';
+import { type PeerSurvey, surveyCluster } from '../survey.ts';
 import { type LineOf, linesOf, openingOf } from '../record/events.ts';
 import { administratorOf } from '../record/participants.ts';
 import { SCRIPT_FILE } from '../record/folder.ts';
@@ -12,7 +12,8 @@ import type { ShareSet } from '../quorum/share-set.ts';
 import type { RemoteCustodians } from './custodians.ts';
 import type { Signer } from './check.ts';
 import { type HandedOut, handedOut, INVITATION } from './handed-out.ts';
-import { type Invitation, invitationDigest } from './invitation.ts';
+import { type Invitation, invitationDigest, normaliseInvitation } from './invitation.ts';
+import { issueSessionTickets, needsReissue } from './session-tickets.ts';
 import { purposeOf, type Task } from './task.ts';
 import { pinTickets, ticketLoginOf } from './tickets.ts';
 import { isOpenToAnybody } from '../../vault/unauthenticated.ts';
@@ -46,13 +47,13 @@ export function standingNonce(run: Run, give: Task['give']): string | undefined 
 }
 
 /**
- * Records an invitation, binds the tickets to it, and hands it out.
+ * Signs and records an invitation, with tickets that work for it.
  * @throws QuorateError `roster-invalid` when nobody has an SSH key.
  */
-export async function invite(
+export async function createInvitation(
   run: Run,
   remote: RemoteCustodians,
-  { task, set }: { readonly task: Task; readonly set: ShareSet },
+  { task, set, generation }: { readonly task: Task; readonly set: ShareSet; readonly generation?: number | undefined },
   signers: readonly Signer[],
 ): Promise<Invitation> {
   const without = signers.filter(({ ssh }) => ssh === undefined).map(({ holder }) => holder);
@@ -68,7 +69,8 @@ export async function invite(
   const started = currentStep(run);
   const surveys = await surveyCluster(run);
   const clusterId = surveys.find(({ seal }) => seal?.clusterId !== undefined)?.seal?.clusterId;
-  const invitation: Invitation = {
+  await provideTickets(run, remote, task, surveys);
+  const draft: Invitation = {
     invitation: 1,
     ceremony,
     ...defined({ administrator: administratorOf(run.events), namespace: run.cluster.namespace }),
@@ -84,7 +86,9 @@ export async function invite(
     wanted: set.name,
     ...defined({ roster: set.roster }),
     rehearsal: ceremony.includes('-rehearsal-'),
+    ...defined({ generation, tickets: remote.tickets?.tickets }),
   };
+  const invitation = remote.key.sign('invitation', normaliseInvitation(draft));
   const { give, nonce } = task;
   await run.record({
     event: 'check',
@@ -101,8 +105,34 @@ export async function invite(
   });
   // Whoever has the invitation may use their ticket at once.
   await bindTickets(run, invitation);
-  await remote.invite(invitation);
   return invitation;
+}
+
+/** From the first operation that takes a token on, every invitation has tickets: they also open the mailbox. */
+async function provideTickets(
+  run: Run,
+  remote: RemoteCustodians,
+  { give }: Task,
+  surveys: readonly PeerSurvey[],
+): Promise<void> {
+  const active = surveys.find(({ state }) => state === 'active')?.peer;
+  if (active === undefined || run.cluster.namespace !== undefined) return;
+  if (remote.tickets !== undefined && !needsReissue(remote.tickets)) return;
+  const earlier = handedOut(run.events).filter(({ namespace }) => namespace === '');
+  if (![{ give, namespace: '' }, ...earlier].some(wantsTickets)) return;
+  try {
+    remote.tickets = (await issueSessionTickets(run, active)) ?? remote.tickets;
+    if (remote.tickets !== undefined) await recordTicketUse(run);
+  } catch (error) {
+    assertFault(error);
+    if (error.code === 'cancelled' || error.code === 'record-invalid') throw error;
+    // A ceremony without a login has no tickets to issue.
+    if (error.code !== 'token-missing') run.people.say(`  This invitation has no new tickets: ${error.message}`);
+  }
+}
+
+async function recordTicketUse(run: Run): Promise<void> {
+  if (linesOf(run.events, 'tickets.bound').length === 0) await run.record({ event: 'tickets.bound', meaning: TICKETS });
 }
 
 /** Whether a ticket is of use for what was asked: of a namespace nobody sees anything without a token. */
@@ -126,8 +156,7 @@ async function bindTickets(run: Run, invitation: Invitation): Promise<void> {
   const session = await run.login(peer);
   try {
     const bound = await pinTickets(ticketLoginOf(session.inNamespace(home), run.folder), invitation, home);
-    if (bound !== true || run.events.some(({ event }) => event === 'tickets.bound')) return;
-    await run.record({ event: 'tickets.bound', meaning: TICKETS });
+    if (bound === true) await recordTicketUse(run);
   } catch (error) {
     if (!isQuorateError(error, 'denied')) throw error;
     run.people.say(`  ${error.message}: the tickets still open what came before. ${error.hint ?? ''}`);

@@ -7,7 +7,7 @@ import type { Run } from '../kind.ts';
 import { sha256 } from '../record/line.ts';
 import { signerName } from '../record/participants.ts';
 import { roundOf } from './inviting.ts';
-import type { Receipt, ReceiptBody } from './receipt.ts';
+import { isExpectedRefusal, type Receipt, type ReceiptBody } from './receipt.ts';
 
 /** Below the ceremony's folder. */
 const RECEIPTS = 'receipts';
@@ -73,9 +73,12 @@ export async function receiptsTo(run: Run, nonce: string): Promise<readonly Rece
   return kept.filter((one) => one.give === 'rotation' && one.nonce === nonce && one.round === round);
 }
 
-function answersOf({ said }: ReceiptBody): string {
-  return said
-    .map(({ peer, answer, progress }) => `${peer}: ${answer}${progress === undefined ? '' : ` ${progress}`}`)
+function answersOf(body: ReceiptBody): string {
+  return body.said
+    .map(({ peer, answer, progress }) => {
+      const word = isExpectedRefusal(body, answer) ? 'refused, as expected' : answer;
+      return `${peer}: ${word}${progress === undefined ? '' : ` ${progress}`}`;
+    })
     .join(', ')
     .slice(0, 390);
 }

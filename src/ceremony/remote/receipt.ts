@@ -1,6 +1,6 @@
 import * as v from 'valibot';
 import { QuorateError } from '../../core/errors.ts';
-import { canonicalJson } from '../record/line.ts';
+import { canonicalJson, sha256 } from '../record/line.ts';
 import { looksSecret } from '../../core/secret-shapes.ts';
 import { personName } from '../script.ts';
 import { fromLine, parseJson, toLine } from './armour.ts';
@@ -116,13 +116,24 @@ export function mayCount({ said }: ReceiptBody): boolean {
   return said.some(({ answer }) => answer !== 'refused');
 }
 
+/** The step of a rotation that shows that the old shares no longer work. */
+export const RETIRE_STEP = 'retire';
+
+export function isExpectedRefusal({ give, step }: Pick<ReceiptBody, 'give' | 'step'>, answer: Said['answer']): boolean {
+  return answer === 'wrong set' && give === 'rotation' && step === RETIRE_STEP;
+}
+
+/** Identifies a receipt in status messages, however its line was wrapped on the way. */
+export const receiptLineDigest = (line: string): string => sha256(line.replaceAll(/\s/g, ''));
+
 /** What a receipt says, for people: one line a server. */
-export function answerLines({ said, give }: ReceiptBody): readonly string[] {
+export function answerLines({ said, give, step }: ReceiptBody): readonly string[] {
   return said.map(({ peer, answer, progress, why }) => {
     if (answer === 'elsewhere') {
       if (give === 'backup-piece') return `matches the manifest; encrypted to ${peer}`;
       return give === 'proof' ? 'decrypted on their own machine' : 'matches the roster; not sent';
     }
+    if (isExpectedRefusal({ give, step }, answer)) return `${peer}: refuses the old shares, as expected`;
     const word = { again: 'counted before', opening: 'has its shares, and joins' }[answer as string] ?? answer;
     const count = progress === undefined ? '' : `, ${progress} count`;
     return `${peer}: ${word}${count}${why === undefined ? '' : ` (${why})`}`;

@@ -60,6 +60,7 @@ export async function proveRemotely(
       },
       set: { name: 'the new shares' },
       signers,
+      generation: open[0]?.generation,
       look: async (held) => {
         for (const receipt of held) {
           const { custodian, proof } = receipt;

@@ -62,7 +62,7 @@ export const roleName = (ceremony: string, holder: string): string => `quorate-t
  * The server takes ASCII alone in the name of a token role (OpenBao 2.7.2: 404 `unsupported path` for others). Names that lose something
  * by that are told apart by a hash.
  */
-function plainName(holder: string): string {
+export function plainName(holder: string): string {
   const name = fileNameOf(holder);
   const plain = name.replace(/[^a-z0-9]+/g, '-').replace(/^-+|-+$/g, '');
   if (plain === name) return name;

@@ -13,6 +13,7 @@ import { RotationOperation } from './operation.ts';
 import { newRoster, type Plan } from './plan.ts';
 import { presentShares } from '../quorum/share-set.ts';
 import { checksOf } from '../record/events.ts';
+import { RETIRE_STEP } from '../remote/receipt.ts';
 import { sweep } from './sweep.ts';
 import { note } from '../acts.ts';
 
@@ -27,7 +28,7 @@ const LIMITS = [
 /** The old shares are shown to be dead, nothing is left over, and the roster names the new holders. */
 export function retireStep(plan: Plan): Step {
   return {
-    id: 'retire',
+    id: RETIRE_STEP,
     title: 'the old shares are refused, the backup is deleted, nothing is under way, the roster has a new generation',
     who: 'administrator, custodians',
     done: (run) => currentAttempt(run.events)?.events.some(({ event }) => event === 'roster') ?? false,

@@ -7,6 +7,7 @@ import type { Collected, CollectOptions } from '../../../src/ceremony/quorum/col
 import type { Answer } from '../../../src/ceremony/quorum/operation.ts';
 import type { RecordLine } from '../../../src/ceremony/record/events.ts';
 import type { RemoteCustodians } from '../../../src/ceremony/remote/custodians.ts';
+import { createSessionKey } from '../../../src/ceremony/remote/session-key.ts';
 import type { Invitation } from '../../../src/ceremony/remote/invitation.ts';
 import { receiptBytes, renderReceipt, type Said } from '../../../src/ceremony/remote/receipt.ts';
 import type { Roster } from '../../../src/ceremony/roster/schema.ts';
@@ -66,6 +67,8 @@ function collect(operation: FakeOperation, turns: readonly Turn[], options: Part
     return renderReceipt({ bytes: receiptBytes(body), signature: SIGNATURE });
   };
   const remote: RemoteCustodians = {
+    key: createSessionKey(),
+    report: () => Promise.resolve(),
     invite: (invitation) => Promise.resolve(void invitations.push(invitation)),
     next: async () => {
       const turn = queue.shift();

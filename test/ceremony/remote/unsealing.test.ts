@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import type { Run } from '../../../src/ceremony/kind.ts';
 import type { RemoteCustodians } from '../../../src/ceremony/remote/custodians.ts';
+import { createSessionKey } from '../../../src/ceremony/remote/session-key.ts';
 import type { Invitation } from '../../../src/ceremony/remote/invitation.ts';
 import { receiptBytes, renderReceipt } from '../../../src/ceremony/remote/receipt.ts';
 import { unsealRemotely, watch } from '../../../src/ceremony/remote/unsealing.ts';
@@ -56,6 +57,8 @@ describe('an unseal with remote custodians', () => {
     const invitations: Invitation[] = [];
     const receipts: string[] = [];
     const remote: RemoteCustodians = {
+      key: createSessionKey(),
+      report: () => Promise.resolve(),
       invite(sent) {
         if (invitations.push(sent) > 1) throw new Error('the custodians were invited again');
         const said = [{ peer: 'one', request: 'POST sys/unseal', answer: 'opening' as const }];

@@ -1,5 +1,6 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { RemoteCustodians } from '../../../src/ceremony/remote/custodians.ts';
+import { createSessionKey } from '../../../src/ceremony/remote/session-key.ts';
 import type { CeremonySetting } from '../../../src/ceremony/engine.ts';
 import { type Attempt, currentAttempt } from '../../../src/ceremony/rotation/attempt.ts';
 import type { Roster } from '../../../src/ceremony/roster/schema.ts';
@@ -110,6 +111,8 @@ describe('a new root key of a cluster that unseals itself', () => {
       said.filter((line) => line.includes('no receipts show that a quorum'));
     let diesBeforeInviting = false;
     const remote: RemoteCustodians = {
+      key: createSessionKey(),
+      report: () => Promise.resolve(),
       invite: () => Promise.resolve(),
       next: () => waiting.shift()?.() ?? Promise.resolve(null),
       signer: () => Promise.resolve(undefined),

@@ -9,6 +9,7 @@ import { shownPath, wrapLines } from '../../../core/layout.ts';
 import { acceptedFindings, ceremonyTools, quorateBuild } from '../ceremony-setting.ts';
 import { createRoom } from '../room.ts';
 import { ceremonyPlace, refuseOtherNamespace, refuseWithoutSeal } from './place.ts';
+import type { Exchange } from './exchange.ts';
 import { placeRoster } from './place-roster.ts';
 import { type ShareSource, shareSources } from '../share-sources.ts';
 import { temporaryServersOf } from './temporary-servers.ts';
@@ -68,12 +69,24 @@ export async function conduct(context: Context, options: ConductOptions): Promis
   const patience = (wait === undefined ? cluster.policy['longest-wait-minutes'] : minutes(wait)) * 60_000;
   context.prompts.patience(patience);
   const held = context.heldLogin(cluster);
-  const remote = await exchangeOf(context, programs, values, patience);
-  const setting = { ...(await ceremonySetting(context, programs, { ...options, sources }, held)), ...remote };
+  const local = await ceremonySetting(context, programs, { ...options, sources }, held);
+  const remote = await openExchange(context, programs, local, values, patience);
+  const setting = { ...local, ...defined({ remote }) };
+  let complete: CeremonyOutcome | undefined;
+  const finish = async (outcome: CeremonyOutcome): Promise<CeremonyOutcome> => {
+    complete = outcome;
+    // First, because telling the custodians takes seconds, and an interruption must not leave the old roster.
+    try {
+      await placeRoster(context, cluster, options.loaded, outcome.folder);
+    } finally {
+      await remote?.close(outcome.folder, 'complete');
+    }
+    return outcome;
+  };
   let folder = options.resume;
   try {
     if (folder !== undefined) {
-      return await closed(context, options, setting, await resumeCeremony(options.loaded, setting, folder));
+      return await finish(await resumeCeremony(options.loaded, setting, folder));
     }
     const records = await recordsFolder(context, values.records);
     const waiting = await undecided(records, options.loaded.script);
@@ -91,8 +104,9 @@ export async function conduct(context: Context, options: ConductOptions): Promis
         options.onFolder?.(made);
       },
     });
-    return await closed(context, options, setting, outcome);
+    return await finish(outcome);
   } catch (error) {
+    if (folder !== undefined && complete === undefined) await remote?.close(folder, 'stopped');
     if (folder !== undefined && options.resume === undefined && (await removeIfNothing(folder))) {
       context.output.say();
       context.output.say('Nothing was changed on any server, and no record is kept of this attempt.');
@@ -125,34 +139,20 @@ function refuseWithoutPeople({ prompts }: Context, { loaded, resume }: ConductOp
   });
 }
 
-async function exchangeOf(
+async function openExchange(
   context: Context,
   programs: Programs,
+  { cluster, login }: CeremonySetting,
   { remote }: ConductValues,
   patience: number,
-): Promise<Pick<CeremonySetting, 'remote'>> {
-  if (remote === undefined) return {};
-  const { createExchange } = await import('./exchange.ts');
-  return { remote: await createExchange(context, programs, resolve(context.cwd, remote), patience) };
-}
-
-/** What is left to do once a ceremony is complete. */
-async function closed(
-  context: Context,
-  options: ConductOptions,
-  setting: CeremonySetting,
-  outcome: CeremonyOutcome,
-): Promise<CeremonyOutcome> {
-  if (options.values.remote !== undefined) {
-    const { endTicketsOf } = await import('./tickets-end.ts');
-    await endTicketsOf(context, setting, outcome.folder);
-  }
-  await placeRoster(context, options.cluster, options.loaded, outcome.folder);
-  return outcome;
+): Promise<Exchange | undefined> {
+  if (remote === undefined) return undefined;
+  const exchange = await import('./exchange.ts');
+  return exchange.Exchange.open(context, programs, { folder: resolve(context.cwd, remote), patience, cluster, login });
 }
 
 /** Revokes the login of a command, and says what could not be. */
-export async function endLogin({ output }: Pick<Context, 'output'>, held: CeremonyLogin): Promise<void> {
+export async function endLogin({ output }: Pick<Context, 'output'>, held: Pick<CeremonyLogin, 'end'>): Promise<void> {
   for (const left of await held.end()) {
     output.say(`The token of the ceremony login may live until it expires: accessor ${left}`);
   }

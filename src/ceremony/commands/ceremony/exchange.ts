@@ -1,108 +1,154 @@
-import { mkdtemp, readdir, rename, rm, stat, writeFile } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
+import { mkdtemp, rename, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { RemoteCustodians } from '../../remote/custodians.ts';
-import { invitationDigest, invitationWords, renderInvitation } from '../../remote/invitation.ts';
-import { RECEIPT_NAMESPACE } from '../../remote/receipt.ts';
 import type { Context } from '../../../cli/context.ts';
-import { isQuorateError, QuorateError } from '../../../core/errors.ts';
-import { readText, replaceFile } from '../../../core/files/files.ts';
-import { shownPath, wrapLines } from '../../../core/layout.ts';
+import { QuorateError } from '../../../core/errors.ts';
 import { makeFolder } from '../../../core/files/make-folder.ts';
+import { shownPath, wrapLines } from '../../../core/layout.ts';
 import type { Programs } from '../../../core/programs/programs.ts';
+import type { CeremonySetting } from '../../engine.ts';
+import { Broadcast } from '../../remote/broadcast.ts';
+import type { Progress, RemoteCustodians } from '../../remote/custodians.ts';
+import { type Invitation, invitationWords } from '../../remote/invitation.ts';
+import { type Receipt, RECEIPT_NAMESPACE, receiptLineDigest } from '../../remote/receipt.ts';
+import { createSessionKey } from '../../remote/session-key.ts';
+import type { SessionTickets } from '../../remote/session-tickets.ts';
+import { listSharedFiles, readSharedFile } from '../../remote/shared-folder.ts';
+import { ROSTER_FILE } from '../../roster/keep.ts';
+import { loadRoster } from '../../roster/roster.ts';
+import { endTicketsOf, revokeEnclosedTickets } from './tickets-end.ts';
 
-const RECEIPT = /\.receipt$/;
-const SETTLED = 5000;
 /** What people type in place of a receipt. */
 const NO_MORE = new Set(['lost', 'stop']);
 
-/** Text that nobody is still copying: it ends as receipts do, or has not changed for a while. */
-async function wholeText(path: string): Promise<string | undefined> {
-  try {
-    const text = await readText(path);
-    if (text.endsWith('\n')) return text;
-    return Date.now() - (await stat(path)).mtimeMs > SETTLED ? text : undefined;
-  } catch (error) {
-    // Gone again, or no text.
-    if (isQuorateError(error)) return undefined;
-    throw error;
-  }
+interface ExchangeOptions extends Pick<CeremonySetting, 'cluster' | 'login'> {
+  readonly folder: string;
+  /** Milliseconds without a receipt after which `deadline-passed` is thrown; 0: for ever. */
+  readonly patience: number;
 }
 
 /**
- * The way to remote custodians: invitations are written to `folder`, and receipts taken from it or from what is pasted
- * at this terminal. The folder may be one that people share; nothing in it is secret.
- * @param patience milliseconds without a receipt after which `deadline-passed` is thrown; 0: for ever.
+ * The administrator's end of the channels to remote custodians. Receipts come from a folder, which people may share,
+ * from the cluster's mailbox, or are pasted at this terminal.
  */
-export async function createExchange(
-  context: Context,
-  programs: Programs,
-  folder: string,
-  patience: number,
-): Promise<RemoteCustodians> {
-  const { output, prompts, cwd } = context;
-  await makeFolder(folder);
-  const seen = new Set<string>();
-  let quietSince = Date.now();
+export class Exchange implements RemoteCustodians {
+  readonly key = createSessionKey();
+  tickets: SessionTickets | undefined;
+  readonly #broadcast: Broadcast;
+  readonly #context: Context;
+  readonly #programs: Programs;
+  readonly #options: ExchangeOptions;
+  /** Files that were read and could not be renamed. */
+  readonly #readFiles = new Set<string>();
+  /** An open `join` sends each receipt by both channels. */
+  readonly #firstChannel = new Map<string, 'folder' | 'mailbox'>();
+  #quietSince = Date.now();
+
+  private constructor(context: Context, programs: Programs, options: ExchangeOptions) {
+    this.#context = context;
+    this.#programs = programs;
+    this.#options = options;
+    this.#broadcast = new Broadcast(this.key, options);
+  }
+
+  static async open(context: Context, programs: Programs, options: ExchangeOptions): Promise<Exchange> {
+    await makeFolder(options.folder);
+    return new Exchange(context, programs, options);
+  }
+
+  async invite(invitation: Invitation, progress: Progress): Promise<void> {
+    this.#quietSince = Date.now();
+    const isFirst = !this.#broadcast.hasInvited;
+    const file = await this.#broadcast.invite(invitation, progress);
+    const { output, cwd } = this.#context;
+    const row = (label: string, text: string, paint: (line: string) => string = String): void => {
+      for (const [index, line] of wrapLines(text, 66).entries()) {
+        output.say(paint(`  ${(index === 0 ? label : '').padEnd(12)}${line}`));
+      }
+    };
+    const folder = `${shownPath(cwd, this.#options.folder)}/`;
+    output.say();
+    output.say(`  invitation  ${shownPath(cwd, file)}`);
+    if (isFirst) {
+      row('', 'send it to each custodian, who runs on their own machine:');
+      row('', 'quorate ceremony join INVITATION');
+    } else if (this.#broadcast.isInMailbox) row('', 'every open join gets it through the cluster or this folder');
+    else row('', `send it to each custodian who cannot read ${folder}`);
+    row('words', invitationWords(invitation).join(' '), (line) => output.paint.strong(line));
+    row('', isFirst ? 'they see the same words; compare them on the telephone' : 'the same as before');
+    row('receipts', `put them into ${folder}, or paste them here (not shown), unless they arrive by themselves`);
+    row('', '"stop" when nobody else will hand one in');
+    output.say();
+  }
+
+  report(progress: Progress): Promise<void> {
+    return this.#broadcast.report(progress);
+  }
+
+  async next(wait: number): Promise<string | undefined | null> {
+    const { patience } = this.#options;
+    const found = (await this.#nextFile()) ?? (await this.#nextInMailbox());
+    const line = found ?? (await this.#context.prompts.pasted(wait));
+    if (line !== undefined) this.#quietSince = Date.now();
+    if (found !== undefined) return found;
+    if (patience > 0 && Date.now() - this.#quietSince > patience) {
+      throw new QuorateError('deadline-passed', 'nobody has handed in a receipt for too long', {
+        hint: 'Resume the ceremony when custodians are there. The limit: policy.longest-wait-minutes, or --longest-wait.',
+      });
+    }
+    if (line === undefined || line === null) return line;
+    return NO_MORE.has(line.trim().replaceAll('"', '').toLowerCase()) ? null : line;
+  }
+
+  async signer({ bytes, signature }: Receipt): Promise<string | undefined> {
+    const place = await mkdtemp(join(tmpdir(), 'quorate-receipt-'));
+    try {
+      const file = join(place, 'receipt.sig');
+      await writeFile(file, signature, { mode: 0o600 });
+      const request = { namespace: RECEIPT_NAMESPACE, signature: file, bytes, signal: this.#context.signal };
+      const found = await this.#programs.sshKeygen.check(request);
+      return found.ok ? found.key : undefined;
+    } finally {
+      await rm(place, { recursive: true, force: true });
+    }
+  }
+
+  /**
+   * Tells the custodians how the ceremony has ended, and revokes their tickets.
+   * @param folder the ceremony's.
+   */
+  async close(folder: string, state: 'complete' | 'stopped'): Promise<void> {
+    const { output, signal } = this.#context;
+    const rosterFile = join(folder, ROSTER_FILE);
+    const roster = state === 'complete' && existsSync(rosterFile) ? await loadRoster(rosterFile) : undefined;
+    await this.#broadcast.close(state, roster);
+    await revokeEnclosedTickets({ output }, this.#options, folder);
+    // Tickets that were issued by hand are meant to last until a stopped ceremony is resumed.
+    if (state === 'complete') await endTicketsOf({ output }, { ...this.#options, signal }, folder);
+  }
 
   /** A receipt that was read is set aside, so that neither this session nor another ceremony meets it again. */
-  async function nextFile(): Promise<string | undefined> {
-    for (const name of (await readdir(folder)).filter((one) => RECEIPT.test(one)).sort()) {
-      const path = join(folder, name);
-      if (seen.has(path)) continue;
-      const text = await wholeText(path);
+  async #nextFile(): Promise<string | undefined> {
+    for (const path of await listSharedFiles(this.#options.folder, '.receipt')) {
+      const text = this.#readFiles.has(path) ? undefined : await readSharedFile(path);
       if (text === undefined) continue;
-      // Where the folder is only for reading, it is remembered.
-      await rename(path, `${path}.taken`).catch(() => seen.add(path));
-      return text;
+      await rename(path, `${path}.taken`).catch(() => this.#readFiles.add(path));
+      if (this.#isFirstChannel(text, 'folder')) return text;
     }
     return undefined;
   }
 
-  return {
-    async invite(invitation) {
-      quietSince = Date.now();
-      const digest = invitationDigest(invitation).slice('sha256:'.length, 'sha256:'.length + 8);
-      const file = join(folder, `${invitation.step.number}-${invitation.step.id}-${digest}.invitation`);
-      await replaceFile(file, `${renderInvitation(invitation)}\n`);
-      output.say();
-      output.say(`  invitation  ${shownPath(cwd, file)}`);
-      output.say('              each custodian, on their own machine:');
-      output.say('              quorate ceremony join INVITATION --as NAME --key SSHKEY');
-      for (const [index, line] of wrapLines(invitationWords(invitation).join(' '), 66).entries()) {
-        output.say(output.paint.strong(`  ${index === 0 ? 'words     ' : '          '}  ${line}`));
-      }
-      output.say('              they see the same words; compare them on the telephone');
-      output.say(`  receipts    put them into ${shownPath(cwd, folder)}/, or paste them here (not shown);`);
-      output.say('              "stop" when nobody else will hand one in');
-      output.say();
-    },
+  async #nextInMailbox(): Promise<string | undefined> {
+    for (;;) {
+      const line = await this.#broadcast.nextReceipt();
+      if (line === undefined || this.#isFirstChannel(line, 'mailbox')) return line;
+    }
+  }
 
-    async next(wait) {
-      const found = await nextFile();
-      const line = found ?? (await prompts.pasted(wait));
-      if (line !== undefined) quietSince = Date.now();
-      if (found !== undefined) return found;
-      if (patience > 0 && Date.now() - quietSince > patience) {
-        throw new QuorateError('deadline-passed', 'nobody has handed in a receipt for too long', {
-          hint: 'Resume the ceremony when custodians are there. The limit: policy.longest-wait-minutes, or --longest-wait.',
-        });
-      }
-      if (line === undefined || line === null) return line;
-      return NO_MORE.has(line.trim().replaceAll('"', '').toLowerCase()) ? null : line;
-    },
-
-    async signer({ bytes, signature }) {
-      const place = await mkdtemp(join(tmpdir(), 'quorate-receipt-'));
-      try {
-        const file = join(place, 'receipt.sig');
-        await writeFile(file, signature, { mode: 0o600 });
-        const { signal } = context;
-        const found = await programs.sshKeygen.check({ namespace: RECEIPT_NAMESPACE, signature: file, bytes, signal });
-        return found.ok ? found.key : undefined;
-      } finally {
-        await rm(place, { recursive: true, force: true });
-      }
-    },
-  };
+  #isFirstChannel(line: string, channel: 'folder' | 'mailbox'): boolean {
+    const digest = receiptLineDigest(line);
+    if (!this.#firstChannel.has(digest)) this.#firstChannel.set(digest, channel);
+    return this.#firstChannel.get(digest) === channel;
+  }
 }

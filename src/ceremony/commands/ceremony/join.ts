@@ -1,11 +1,7 @@
 import { resolve } from 'node:path';
-import { defined } from '../../../core/defined.ts';
-import type { Invitation } from '../../remote/invitation.ts';
-import { composedName } from '../../names.ts';
-import type { Context } from '../../../cli/context.ts';
-import { QuorateError } from '../../../core/errors.ts';
-import { readText } from '../../../core/files/files.ts';
 import { defineCommand } from '../../../cli/command.ts';
+import { QuorateError } from '../../../core/errors.ts';
+import { composedName } from '../../names.ts';
 import { warnOfSwap } from '../swap.ts';
 
 /** `quorate ceremony join`: a custodian takes part from their own machine. */
@@ -14,78 +10,58 @@ export const command = defineCommand({
     {
       name: 'INVITATION',
       optional: true,
-      description: 'the file that the administrator handed out; without it, pasted',
+      description: 'the file that the administrator sent, or the shared folder; without it, pasted',
     },
   ],
   options: {
-    'as': { value: 'NAME', description: 'your name, as the roster or the script has it' },
+    'as': { value: 'NAME', description: 'your name in the roster (default: the name that it has for your key)' },
     'key': {
       value: 'FILE',
-      description: 'your SSH key, which signs the receipt: private, or the public half of one in ssh-agent',
+      description:
+        'your SSH key, private or in ssh-agent, which signs the receipts (default: the key from custodian init)',
     },
-    'share-file': { value: 'FILE', description: 'your share in a 0600 file, or as the PGP message that was issued' },
-    'share-fd': { value: 'N', description: 'the same from an open file descriptor; 0 is standard input' },
-    'ticket': {
-      value: 'FILE',
-      description: 'your ticket, where the server wants a token and you have no login of your own',
-    },
-    'words': { value: 'WORDS', description: 'the words that the administrator reads; without it you are asked' },
-    'receipt': { value: 'FILE', description: 'where the receipt goes (default: a name of its own here)' },
-    'keep': { value: 'FILE', description: 'where your new share goes, still encrypted to you, when one was issued' },
+    'share-file': { value: 'FILE', description: 'your share in a 0600 file or as a PGP message, if it is not stored' },
+    'ticket': { value: 'FILE', description: 'a ticket from custodian ticket, if the invitation has none for you' },
+    'once': { description: 'answer this invitation, print the receipt and exit, as without a terminal' },
+    'share-fd': { value: 'N', description: 'read the share from a file descriptor; implies --once' },
+    'words': { value: 'WORDS', description: 'the words that the administrator reads; implies --once' },
+    'receipt': { value: 'FILE', description: 'where the receipt goes; implies --once' },
+    'keep': { value: 'FILE', description: 'where a copy of your new share goes, encrypted to you; implies --once' },
   },
   examples: [
     {
-      command: 'quorate ceremony join 2-collect-1f2e77ab.invitation --as "Alice Example" --key ~/.ssh/id_ed25519',
-      text: 'your share goes from here to the servers; you hand over the receipt',
+      command: 'quorate ceremony join 2-collect-1f2e77ab.invitation',
+      text: 'stays open until the ceremony ends; the same command rejoins',
     },
+    { command: 'quorate ceremony join /mnt/handover', text: 'waits for the invitation in a shared folder' },
     {
-      command:
-        'quorate ceremony join 2-collect-1f2e77ab.invitation --as "Alice Example" --key ~/.ssh/id_ed25519.pub --ticket alice.ticket',
-      text: 'a key in ssh-agent, and a ticket. The same again after a crash, or when the receipt was lost',
+      command: 'quorate ceremony join 2-collect-1f2e77ab.invitation --key ~/.ssh/id_ed25519',
+      text: 'with your own gpg and SSH keys',
     },
   ],
   async run(context, values, [file]) {
-    const { as, key } = values;
-    if (as === undefined || key === undefined) {
-      throw new QuorateError('usage', 'joining needs --as and --key', {
-        hint: 'quorate ceremony join INVITATION --as "Alice Example" --key ~/.ssh/id_ed25519',
-      });
-    }
     if (values['share-file'] !== undefined && values['share-fd'] !== undefined) {
       throw new QuorateError('usage', '--share-file and --share-fd exclude each other');
     }
     await warnOfSwap(context);
-    const { join } = await import('./joiner.ts');
+    const { join } = await import('./joining/start.ts');
     const { shareSources } = await import('../share-sources.ts');
-    const one = (text: string | undefined): readonly string[] => (text === undefined ? [] : [text]);
-    const [source] = shareSources({ 'share-file': one(values['share-file']), 'share-fd': one(values['share-fd']) });
+    const list = (text: string | undefined): readonly string[] => (text === undefined ? [] : [text]);
+    const [source] = shareSources({ 'share-file': list(values['share-file']), 'share-fd': list(values['share-fd']) });
+    const toPath = (name: string | undefined): string | undefined => name && resolve(context.cwd, name);
+    const { words, receipt, keep } = values;
+    const isScripted = [words, receipt, keep, values['share-fd']].some((value) => value !== undefined);
     await join(context, {
-      invitation: await readInvitation(context, file),
-      as: composedName(as),
-      key: resolve(context.cwd, key),
-      ...defined({ source }),
-      ...(values.ticket === undefined ? {} : { ticket: resolve(context.cwd, values.ticket) }),
-      ...defined({ words: values.words }),
-      ...(values.receipt === undefined ? {} : { receipt: resolve(context.cwd, values.receipt) }),
-      ...(values.keep === undefined ? {} : { keep: resolve(context.cwd, values.keep) }),
+      path: toPath(file),
+      once: values.once === true || isScripted || context.output.format !== 'table' || !context.prompts.interactive,
+      as: values.as && composedName(values.as),
+      key: toPath(values.key),
+      ticket: toPath(values.ticket),
+      receipt: toPath(receipt),
+      keep: toPath(keep),
+      source,
+      words,
     });
     return undefined;
   },
 });
-
-async function readInvitation(context: Context, file: string | undefined): Promise<Invitation> {
-  const { parseInvitation } = await import('../../remote/invitation.ts');
-  if (file !== undefined) return parseInvitation(await readText(resolve(context.cwd, file)));
-  const { prompts, output } = context;
-  if (!prompts.interactive) {
-    throw new QuorateError('terminal-needed', 'there is no terminal to paste an invitation at', {
-      hint: 'Name its file: quorate ceremony join INVITATION.',
-    });
-  }
-  output.say('Paste the invitation (it is not shown):');
-  for (;;) {
-    const line = await prompts.pasted(60_000);
-    if (line === null) throw new QuorateError('cancelled', 'no invitation was pasted');
-    if (line !== undefined) return parseInvitation(line);
-  }
-}

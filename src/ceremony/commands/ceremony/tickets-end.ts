@@ -1,6 +1,9 @@
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { handedOut } from '../../remote/handed-out.ts';
 import { wantsTickets } from '../../remote/inviting.ts';
+import { revokeSessionTickets, ticketAccessors } from '../../remote/session-tickets.ts';
+import { TICKET_TTL_SECONDS } from '../../remote/ticket-role.ts';
 import { endTickets, ticketLoginOf } from '../../remote/tickets.ts';
 import type { CeremonySetting } from '../../engine.ts';
 import { clusterLeader, withLogin } from '../../leadership.ts';
@@ -8,7 +11,7 @@ import { RECORD_FILE } from '../../record/folder.ts';
 import { readRecord } from '../../record/read.ts';
 import { typed } from '../../record/released-notes.ts';
 import type { Context } from '../../../cli/context.ts';
-import { isQuorateError } from '../../../core/errors.ts';
+import { assertFault, isQuorateError } from '../../../core/errors.ts';
 
 /** Ends the tickets of a ceremony that is complete, where it had any; says so when it could not. */
 export async function endTicketsOf(
@@ -32,4 +35,44 @@ export async function endTicketsOf(
     if (!had) return;
     output.say(`The tickets of this ceremony could not be ended: ${error.message}. They expire by themselves.`);
   }
+}
+
+/** Revokes the tickets in a ceremony's invitations. It only warns, so that it never hides the ceremony's own result. */
+export async function revokeEnclosedTickets(
+  { output }: Pick<Context, 'output'>,
+  setting: Pick<CeremonySetting, 'cluster' | 'login'>,
+  folder: string,
+): Promise<void> {
+  const record = join(folder, RECORD_FILE);
+  if (!existsSync(record)) return;
+  try {
+    const accessors = ticketAccessors((await readRecord(record)).lines);
+    const left = await revokeAtAnyPeer(setting, accessors);
+    if (left.length > 0) {
+      const hours = TICKET_TTL_SECONDS / 3600;
+      output.warn(`these tickets may work until they expire, within ${hours} hours. Accessors: ${left.join(' ')}`);
+    } else if (accessors.length > 0) output.say("The custodians' tickets are revoked.");
+  } catch (error) {
+    assertFault(error);
+    output.warn(`the custodians' tickets may work until they expire: ${error.message}`);
+  }
+}
+
+/** Does not wait for an election: after an interruption the command should exit soon. */
+async function revokeAtAnyPeer(
+  setting: Pick<CeremonySetting, 'cluster' | 'login'>,
+  accessors: readonly string[],
+): Promise<readonly string[]> {
+  let left = accessors;
+  for (const peer of setting.cluster.peers) {
+    if (left.length === 0) break;
+    const remaining = left;
+    left = await withLogin(setting, peer, (session) => revokeSessionTickets(session, remaining)).catch(
+      (error: unknown) => {
+        assertFault(error);
+        return remaining;
+      },
+    );
+  }
+  return left;
 }

@@ -52,7 +52,7 @@ export async function openShare(message: Uint8Array, opener: Opener): Promise<Sh
 }
 
 /** The server made the text, so its length tells whether it is the only share; a typing error is not to be feared. */
-function parseIssued(text: Secret): Share {
+export function parseIssued(text: Secret): Share {
   try {
     return parseShare(text);
   } catch (error) {

@@ -9,7 +9,7 @@ import { PeerUnseal } from '../../unseal/peer-unseal.ts';
 import { wholeNamespace } from '../../unseal/takers.ts';
 import type { ReceiptBody, Said } from '../receipt.ts';
 import type { Task } from '../task.ts';
-import { type Joining, voidInvitation } from './surroundings.ts';
+import { type Joining, VoidInvitation } from './surroundings.ts';
 
 /** Of a peer that wants no share. */
 const OPEN = 'it was unsealed already';
@@ -30,7 +30,7 @@ interface Gone {
  */
 export async function giveRemotely(joining: Joining, share: Share): Promise<Answers> {
   const outcome = await give(joining, share);
-  if ('gone' in outcome) throw voidInvitation(outcome.gone);
+  if ('gone' in outcome) throw new VoidInvitation(outcome.gone);
   return outcome;
 }
 

@@ -7,7 +7,7 @@ import { RotationOperation } from '../../rotation/operation.ts';
 import { payloadOf } from '../../../vault/responses.ts';
 import { describeState, type PeerSurvey } from '../../survey.ts';
 import type { Task } from '../task.ts';
-import { type Joining, voidInvitation } from './surroundings.ts';
+import { type Joining, VoidInvitation } from './surroundings.ts';
 
 /**
  * What the servers say of the operation that a custodian is invited to, compared with the script that they read.
@@ -44,7 +44,7 @@ async function lookAtRotation(
   const operation = await RotationOperation.on(session, task.purpose);
   const status = await operation.status();
   if (!status.started || status.nonce !== task.nonce) {
-    throw voidInvitation(`${operation.peer} holds no operation with nonce ${task.nonce}`);
+    throw new VoidInvitation(`${operation.peer} holds no operation with nonce ${task.nonce}`);
   }
   const raw = payloadOf(await session.request('GET', `${operation.path}/init`));
   const { shares, threshold, seal } = loaded.script as { shares?: number; threshold?: number; seal?: string };
@@ -76,7 +76,7 @@ async function lookAtVerification(
   const operation = await RotationOperation.on(session, task.purpose);
   const status = await operation.verification();
   if (status?.nonce !== task.nonce) {
-    throw voidInvitation(`${operation.peer} holds no verification with nonce ${task.nonce}`);
+    throw new VoidInvitation(`${operation.peer} holds no verification with nonce ${task.nonce}`);
   }
   const { shares, threshold } = loaded.script as { shares?: number; threshold?: number };
   if (status.shares !== shares || status.threshold !== threshold) {
@@ -94,7 +94,7 @@ async function lookAtGeneration(
   const { started, nonce, progress, required } = await readAttempt(session);
   const { name } = session.peer;
   if (!started || nonce !== task.nonce)
-    throw voidInvitation(`${name} generates no root token with nonce ${task.nonce}`);
+    throw new VoidInvitation(`${name} generates no root token with nonce ${task.nonce}`);
   return [`a root token, for the plan in the script; ${name} counts ${progress} of ${required} shares`];
 }
 

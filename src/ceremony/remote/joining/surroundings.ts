@@ -76,9 +76,11 @@ export async function compareCluster({ invitation, cluster, signal, loaded }: Jo
   return surveys;
 }
 
-/** The error when what an invitation is for is no longer there. */
-export function voidInvitation(why: string): QuorateError {
-  return new QuorateError('not-ready', `${why}. No share was asked for`, {
-    hint: 'This invitation is void, or not for now. Ask the administrator for the newest one.',
-  });
+/** The error when the operation of an invitation is no longer on the server. */
+export class VoidInvitation extends QuorateError {
+  constructor(why: string) {
+    super('not-ready', `${why}. No share was asked for`, {
+      hint: 'This invitation is void, or not for now. Ask the administrator for the newest one.',
+    });
+  }
 }

@@ -19,6 +19,27 @@ export function renderTicket(ticket: WrappedTicket): string {
   return `${toLine(KIND, JSON.stringify(ticket))}\n`;
 }
 
+/** The line of a ticket that needs no unwrapping. */
+export function renderOpenTicket(ticket: v.InferOutput<typeof opened>): string {
+  return `${toLine(KIND, JSON.stringify(ticket))}\n`;
+}
+
+/**
+ * Returns the token in a decrypted ticket, and wipes the plaintext. The form is checked because an invitation could
+ * pass off any message to this custodian as a ticket, such as their share, and a token is sent to the servers.
+ * @throws QuorateError `invitation-invalid`.
+ */
+export function parseOpenTicket(plaintext: Secret, ceremony: string, custodian: string): Secret {
+  const found = parseJson(fromLine(KIND, plaintext.exposeText()));
+  plaintext.wipe();
+  if (v.is(opened, found) && found.ceremony === ceremony && found.holder === custodian) {
+    return Secret.fromText(found.token);
+  }
+  throw new QuorateError('invitation-invalid', 'the message in the invitation is not your ticket for this ceremony', {
+    hint: 'Give no share, and call the administrator.',
+  });
+}
+
 /**
  * The token of a ticket. The first time it is unwrapped, after a look at where the wrapping was made, and the file then
  * holds the token itself.
@@ -49,7 +70,7 @@ export async function openTicket(
   const token = await unwrap(peer, found);
   const { ceremony, holder } = found;
   try {
-    await replaceFile(file, `${toLine(KIND, JSON.stringify({ ceremony, holder, token: token.exposeText() }))}\n`);
+    await replaceFile(file, renderOpenTicket({ ceremony, holder, token: token.exposeText() }));
     return token;
   } catch (error) {
     token.wipe();

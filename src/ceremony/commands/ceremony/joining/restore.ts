@@ -1,32 +1,31 @@
 import { join } from 'node:path';
-import type { Context } from '../../../cli/context.ts';
-import { QuorateError } from '../../../core/errors.ts';
-import { hangingLines } from '../../../core/layout.ts';
-import type { Secret } from '../../../core/secret.ts';
-import { encryptPiece, verifyRecipient } from '../../../wallet/backup/hand-over.ts';
-import { parseManifest, type SignedManifest, verifyManifest } from '../../../wallet/backup/manifest.ts';
-import { findCustodian, identifyPiece } from '../../../wallet/backup/pieces.ts';
-import { knownWallet } from '../../../wallet/commands/shares/wallet.ts';
-import { sha256 } from '../../../wallet/shares/envelope.ts';
-import type { RestoreShareScript } from '../../kinds/restore-share/script.ts';
-import type { LoadedScript } from '../../load.ts';
-import { type Invitation, invitationWords } from '../../remote/invitation.ts';
-import { receiptOf } from '../../remote/joining/joining.ts';
-import { journalAt, receiptName } from '../../remote/joining/journal.ts';
-import type { Task } from '../../remote/task.ts';
-import { readShareSource, type ShareSource } from '../share-sources.ts';
-import { showReceipt, signReceipt } from './joiner-receipt.ts';
-import { agree } from './joiner-screen.ts';
+import type { Context } from '../../../../cli/context.ts';
+import { QuorateError } from '../../../../core/errors.ts';
+import { hangingLines } from '../../../../core/layout.ts';
+import type { Secret } from '../../../../core/secret.ts';
+import { encryptPiece, verifyRecipient } from '../../../../wallet/backup/hand-over.ts';
+import { parseManifest, type SignedManifest, verifyManifest } from '../../../../wallet/backup/manifest.ts';
+import { findCustodian, identifyPiece } from '../../../../wallet/backup/pieces.ts';
+import { knownWallet } from '../../../../wallet/commands/shares/wallet.ts';
+import { sha256 } from '../../../../wallet/shares/envelope.ts';
+import type { RestoreShareScript } from '../../../kinds/restore-share/script.ts';
+import type { LoadedScript } from '../../../load.ts';
+import { type Invitation, invitationWords } from '../../../remote/invitation.ts';
+import { receiptOf } from '../../../remote/joining/joining.ts';
+import { journalAt, receiptName } from '../../../remote/joining/journal.ts';
+import { receiptBytes } from '../../../remote/receipt.ts';
+import type { Task } from '../../../remote/task.ts';
+import { readShareSource } from '../../share-sources.ts';
+import type { OnceOptions } from './once.ts';
+import type { Participant } from './participant.ts';
+import { showReceipt } from './receipt.ts';
+import { agree } from './screen.ts';
 
 type PieceTask = Extract<Task, { give: 'backup-piece' }>;
 
-interface RestoreJoining {
+interface RestoreJoining extends OnceOptions {
   readonly invitation: Invitation;
-  readonly as: string;
-  readonly key: string;
-  readonly source?: ShareSource;
-  readonly words?: string;
-  readonly receipt?: string;
+  readonly participant: Participant;
 }
 
 /**
@@ -39,7 +38,7 @@ export async function joinRestore(
   loaded: LoadedScript,
   task: PieceTask,
 ): Promise<void> {
-  const { invitation, key } = options;
+  const { invitation, participant } = options;
   const signed = parseManifest(task.manifest.text, task.manifest.signature);
   const { header } = signed.manifest;
   const script = loaded.script as Partial<RestoreShareScript>;
@@ -51,10 +50,11 @@ export async function joinRestore(
   const { wallet } = await knownWallet(context, header.wallet, { 'accept-shared-root': true });
   verifyManifest(wallet, signed);
   verifyRecipient(wallet, signed, task);
-  const custodian = findCustodian(signed.manifest, options.as);
-  const { sshKeygen } = await context.programs();
-  if ((await sshKeygen.fingerprint(key, context.signal)) !== custodian.ssh) {
-    throw new QuorateError('key-unusable', `${key} is not the SSH key that the backup has for ${custodian.name}`, {
+  const custodian = findCustodian(signed.manifest, participant.name);
+  const key = participant.signingKeys.find(({ fingerprint }) => fingerprint === custodian.ssh);
+  if (key === undefined) {
+    const label = participant.signingKeys[0]?.label ?? 'this';
+    throw new QuorateError('key-unusable', `${label} is not the SSH key that the backup has for ${custodian.name}`, {
       hint:
         custodian.ssh === undefined
           ? 'It has none, so you can only take part at the node.'
@@ -69,12 +69,13 @@ export async function joinRestore(
   }
   showRequest(context, invitation, script, signed);
   await agree(context, invitation, options.words);
-  const piece = await readPiece(context, options.source, task, custodian);
+  const piece = await readPiece(context, options, task, custodian);
   try {
     const { x } = identifyPiece(signed.manifest, piece, custodian.name);
     const said = [{ peer: header.node, request: 'backup piece', answer: 'elsewhere' as const }];
     const body = receiptOf({ invitation, custodian: custodian.name }, x, custodian.piece, { said });
-    await signReceipt(context, journal, key, { ...body, piece: await encryptPiece(task, piece) });
+    const whole = { ...body, piece: await encryptPiece(task, piece) };
+    showReceipt(context, journal, whole, await journal.done(whole, await key.sign(receiptBytes(whole))));
   } finally {
     piece.wipe();
   }
@@ -83,11 +84,10 @@ export async function joinRestore(
 /** Only the message that the manifest names is decrypted, so an invitation cannot use the custodian's key for another. */
 async function readPiece(
   context: Context,
-  source: ShareSource | undefined,
+  { source, participant: { gpg } }: RestoreJoining,
   { messages }: PieceTask,
   { name, encrypted }: { readonly name: string; readonly encrypted: string },
 ): Promise<Secret> {
-  const { gpg } = await context.programs();
   const options = { signal: context.signal };
   if (source !== undefined) return readShareSource(context, gpg, source, options);
   const message = Buffer.from(messages.find(({ holder }) => holder === name)?.ciphertext ?? '', 'base64');

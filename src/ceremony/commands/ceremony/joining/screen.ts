@@ -1,8 +1,8 @@
-import { type Invitation, invitationWords, saysWords, scriptDigest } from '../../remote/invitation.ts';
-import type { Joining } from '../../remote/joining/surroundings.ts';
-import type { Context } from '../../../cli/context.ts';
-import { QuorateError } from '../../../core/errors.ts';
-import { wrapLines } from '../../../core/layout.ts';
+import { type Invitation, invitationWords, saysWords, scriptDigest } from '../../../remote/invitation.ts';
+import type { Joining } from '../../../remote/joining/surroundings.ts';
+import type { Context } from '../../../../cli/context.ts';
+import { QuorateError } from '../../../../core/errors.ts';
+import { wrapLines } from '../../../../core/layout.ts';
 
 /** What the custodian compares before they are asked for anything. */
 export function showInvitation(
@@ -27,10 +27,7 @@ export function showInvitation(
   row('invited', `${custodian}${invitation.administrator === undefined ? '' : `, by ${invitation.administrator}`}`);
   row('cluster', `${invitation.clusterId ?? 'sealed: it does not tell its id'}, ${cluster.peers.length} peers`);
   row('script', scriptDigest(invitation));
-  // All of it: a line that looks like a comment can be part of what a plan writes.
-  for (const line of invitation.script.split('\n').filter((one) => one.trim() !== '')) {
-    output.say(paint.dim(`  | ${line}`));
-  }
+  showScript(output, invitation.script);
   for (const [index, { id, title }] of kind.steps(script, new Map()).entries()) {
     row(id === step.id ? 'now      ->' : index === 0 ? 'steps' : '', `${index + 1} ${id}: ${title}`);
   }
@@ -40,6 +37,14 @@ export function showInvitation(
     output.say(paint.strong(`  ${(index === 0 ? 'words' : '').padEnd(13)}${line}`));
   }
   output.say();
+}
+
+/** Shows the comments too: a line that looks like a comment can be part of what a plan writes. */
+export function showScript(output: Context['output'], script: string): void {
+  for (const line of script.split(/\r?\n/).filter((one) => one.trim() !== '')) {
+    // A control character could hide the line that matters.
+    output.say(output.paint.dim(`  | ${line.replaceAll(/(?!\t)\p{Cc}/gu, '?')}`));
+  }
 }
 
 /**

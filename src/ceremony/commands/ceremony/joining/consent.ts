@@ -1,0 +1,92 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { wrapLines } from '../../../../core/layout.ts';
+import { findShare } from '../../../custodian/share-store.ts';
+import type { Channels } from '../../../remote/joining/channels.ts';
+import { describeUse, oldShareToTest, testsOldShare } from '../../../remote/joining/consent.ts';
+import type { SignedInvitation } from '../../../remote/joining/inbox.ts';
+import { RETIRE_STEP } from '../../../remote/receipt.ts';
+import type { Roster } from '../../../roster/schema.ts';
+import type { JoinSetting } from './step.ts';
+
+const POLL_INTERVAL_MS = 1000;
+/** Input is dropped for this long after a question was withdrawn, so that its answer cannot go to the next question. */
+const WITHDRAWAL_PAUSE_MS = 2000;
+
+export type Decision = 'yes' | 'no' | 'withdrawn';
+
+/** Asks the custodian before each use of a share. */
+export class Consent {
+  readonly #setting: JoinSetting;
+  readonly #channels: Channels;
+  readonly #ownRoster: Roster | undefined;
+  /** The fingerprint of the old share whose test the custodian has agreed to. It is good for one invitation. */
+  #oldShare: string | undefined;
+
+  constructor(setting: JoinSetting, channels: Channels, ownRoster: Roster | undefined) {
+    this.#setting = setting;
+    this.#channels = channels;
+    this.#ownRoster = ownRoster;
+  }
+
+  async ask(invitation: SignedInvitation): Promise<Decision> {
+    const { loaded, participant } = this.#setting;
+    const { name, keys } = participant;
+    const use = describeUse(invitation);
+    if (use === undefined) {
+      this.#say('Your share is decrypted and checked on this machine. It is not sent.');
+      return 'yes';
+    }
+    const agreed = this.#oldShare;
+    this.#oldShare = undefined;
+    if (agreed !== undefined && testsOldShare(invitation, name, agreed)) {
+      this.#say(`As you agreed, your old share goes to the servers, ${use}.`);
+      return 'yes';
+    }
+    const oldShare = oldShareToTest(invitation, loaded, this.#ownRoster, name);
+    this.#say(`Your ${await this.#nameShare(invitation)} goes to the servers, ${use}.`);
+    if (oldShare !== undefined) this.#say('After that your old share goes to them, to show that it no longer works.');
+    let decision: Decision = 'yes';
+    if (keys.needsPassphrase()) {
+      this.#say('Enter your passphrase to agree, or press Ctrl-C to refuse.');
+      await keys.unlock();
+    } else decision = await this.#confirm(oldShare === undefined ? 'Give it?' : 'Give both?', invitation);
+    if (decision === 'yes') this.#oldShare = oldShare;
+    return decision;
+  }
+
+  /** The share store decides whether the wanted share is the new one: the invitation's own words are not trusted. */
+  async #nameShare({ roster, ceremony, step }: SignedInvitation): Promise<string> {
+    const { home, name } = this.#setting.participant;
+    if (roster === undefined) return 'share';
+    if ((await findShare(home, roster, name))?.ceremony === ceremony) return 'new share';
+    return step.id === RETIRE_STEP ? 'old share' : 'share';
+  }
+
+  /** The question is withdrawn when other custodians have given enough shares. */
+  async #confirm(question: string, invitation: SignedInvitation): Promise<Decision> {
+    const { prompts, signal } = this.#setting.context;
+    const [withdrawn, answered] = [new AbortController(), new AbortController()];
+    const watching = (async () => {
+      while (this.#channels.inbox.isOpen(invitation) && this.#channels.inbox.successor(invitation) === undefined) {
+        await sleep(POLL_INTERVAL_MS, undefined, { signal: answered.signal }).catch(() => undefined);
+        if (answered.signal.aborted) return;
+        await this.#channels.poll();
+      }
+      withdrawn.abort();
+    })();
+    try {
+      return (await prompts.confirm(question, { signal: withdrawn.signal })) ? 'yes' : 'no';
+    } catch (error) {
+      if (!withdrawn.signal.aborted || error !== withdrawn.signal.reason) throw error;
+      await sleep(WITHDRAWAL_PAUSE_MS, undefined, { signal }).catch(() => undefined);
+      return 'withdrawn';
+    } finally {
+      answered.abort();
+      await watching;
+    }
+  }
+
+  #say(text: string): void {
+    for (const line of wrapLines(text, 80, '  ')) this.#setting.context.output.say(line);
+  }
+}

@@ -1,0 +1,114 @@
+import type { Context } from '../../../../cli/context.ts';
+import { showSlip } from '../../../../cli/terminal/key-prompts.ts';
+import { assertFault } from '../../../../core/errors.ts';
+import { readBounded } from '../../../../core/files/files.ts';
+import type { Secret } from '../../../../core/secret.ts';
+import { findShare } from '../../../custodian/share-store.ts';
+import { findEntry } from '../../../remote/joining/consent.ts';
+import { admitShare } from '../../../roster/admit.ts';
+import { type Roster, shareCount } from '../../../roster/schema.ts';
+import { parseShare, type Share } from '../../../share.ts';
+import { readNamedFile, readShareSource, type ShareSource } from '../../share-sources.ts';
+import type { Participant } from './participant.ts';
+
+/** The errors that asking again does not fix. */
+const FINAL = new Set<string>(['cancelled', 'deadline-passed', 'terminal-needed', 'bug']);
+
+export interface WantedShare {
+  readonly roster: Roster;
+  readonly otherRosters: readonly Roster[];
+  /** `the old shares`, as the invitation says. */
+  readonly wanted: string;
+}
+
+/** Finds the custodian's share: in the share store, in the file that they named, or by asking. */
+export class OwnShares {
+  readonly #context: Context;
+  readonly #participant: Participant;
+  readonly #source: ShareSource | undefined;
+  /** Shares that were typed or read from a file, by fingerprint. A rotation wants the old share twice. */
+  readonly #entered = new Map<string, Secret>();
+
+  constructor(context: Context, participant: Participant, source?: ShareSource) {
+    this.#context = context;
+    this.#participant = participant;
+    this.#source = source;
+  }
+
+  /** Reads the named file or descriptor, and nothing else. @throws as `admitShare` if it has another share. */
+  async readNamed(source: ShareSource, request: WantedShare): Promise<Share> {
+    const { signal } = this.#context;
+    return this.#admit(await readShareSource(this.#context, this.#participant.gpg, source, { signal }), request);
+  }
+
+  /** Returns the share that the roster has for the custodian. The caller wipes it. */
+  async read(request: WantedShare): Promise<Share> {
+    const { home, name, keys } = this.#participant;
+    const entered = this.#entered.get(this.#fingerprint(request));
+    if (entered !== undefined) return this.#admit(entered.clone(), request);
+    const stored = await findShare(home, request.roster, name);
+    const source = this.#source;
+    let attempt = (): Promise<Share> => this.#ask(request);
+    if (stored !== undefined) {
+      attempt = async () => this.#admit(await keys.decrypt(await readBounded(stored.file)), request);
+    } else if (source !== undefined) attempt = () => this.readNamed(source, request);
+    for (;;) {
+      try {
+        return await attempt();
+      } catch (error) {
+        assertFault(error);
+        const { prompts } = this.#context;
+        if (!prompts.interactive || FINAL.has(error.code)) throw error;
+        showSlip(this.#context, error);
+        const retriesStored = stored !== undefined && (await prompts.confirm('Try your stored share again?'));
+        if (!retriesStored) attempt = () => this.#ask(request);
+      }
+    }
+  }
+
+  wipe(): void {
+    for (const text of this.#entered.values()) text.wipe();
+    this.#entered.clear();
+  }
+
+  async #ask(request: WantedShare): Promise<Share> {
+    const { prompts, cwd, signal } = this.#context;
+    const { name, gpg } = this.#participant;
+    prompts.quiet(true);
+    const which = request.wanted.replace(/^the /, '').replace(/shares$/, 'share');
+    let text = await prompts.secret(`${name}, your ${which} (hidden; leave it empty to give a file)`, {
+      instead: '--share-file FILE',
+    });
+    if (text.length === 0) {
+      const file = await prompts.text('File with the share, or your PGP file', { expects: { path: cwd } });
+      text = await readNamedFile(this.#context, gpg, file, { signal });
+    }
+    const copy = text.clone();
+    try {
+      const share = this.#admit(text, request);
+      this.#entered.set(this.#fingerprint(request), copy.clone());
+      return share;
+    } finally {
+      copy.wipe();
+    }
+  }
+
+  /** Takes over `text`. */
+  #admit(text: Secret, { roster, otherRosters }: WantedShare): Share {
+    let share: Share | undefined;
+    try {
+      share = parseShare(text, { single: shareCount(roster) === 1 });
+      admitShare(share, { roster, others: otherRosters, expectedHolder: this.#participant.name });
+      return share;
+    } catch (error) {
+      share?.bytes.wipe();
+      throw error;
+    } finally {
+      text.wipe();
+    }
+  }
+
+  #fingerprint({ roster }: WantedShare): string {
+    return findEntry(roster, this.#participant.name)?.fingerprint.sha256 ?? '';
+  }
+}

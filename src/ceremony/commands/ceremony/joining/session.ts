@@ -1,0 +1,251 @@
+import { resolve } from 'node:path';
+import { findTypedPath } from '../../../../cli/terminal/shell-path.ts';
+import { assertFault, QuorateError } from '../../../../core/errors.ts';
+import { readText } from '../../../../core/files/files.ts';
+import { hangingLines, shownPath, wrapLines } from '../../../../core/layout.ts';
+import { findShare, markLive } from '../../../custodian/share-store.ts';
+import type { Channels } from '../../../remote/joining/channels.ts';
+import { concerns } from '../../../remote/joining/consent.ts';
+import type { SignedInvitation } from '../../../remote/joining/inbox.ts';
+import { VoidInvitation } from '../../../remote/joining/surroundings.ts';
+import { farewellLine, Mailbox } from '../../../remote/mailbox.ts';
+import { answerLines } from '../../../remote/receipt.ts';
+import { isFinal, type Status } from '../../../remote/status.ts';
+import type { Roster } from '../../../roster/schema.ts';
+import type { ShareSource } from '../../share-sources.ts';
+import { Consent } from './consent.ts';
+import { Delivery } from './delivery.ts';
+import { OwnShares } from './own-share.ts';
+import { openJournal } from './participant.ts';
+import { answerInvitation, type JoinSetting } from './step.ts';
+
+const POLL_INTERVAL_MS = 1000;
+const RETRY_DELAY_MS = 3000;
+/** A standby may deny a new ticket until it has caught up. */
+const DENIED_NOTICE_AFTER_MS = 15_000;
+/** The errors that pass: a laptop wakes up, the peers elect an active node, a ticket is bound to the next step. */
+const TRANSIENT = new Set<string>([
+  'server-unreachable',
+  'server-timeout',
+  'server-error',
+  'outcome-unknown',
+  'not-ready',
+  'leader-changed',
+  'rate-limited',
+  'sealed',
+  'denied',
+]);
+const NOT_NEEDED = 'Your share is no longer needed for this step. It was not sent.';
+
+/** The invitation that is being answered. */
+interface Turn {
+  readonly invitation: SignedInvitation;
+  state: 'new' | 'agreed' | 'declined' | 'done';
+  retryAt?: number;
+  lastError?: string;
+}
+
+/** `resumed`: the administrator has started another session, whose words must be compared. */
+export type SessionEnd = { readonly kind: 'ended' } | { readonly kind: 'resumed'; readonly next: SignedInvitation };
+
+interface SessionOptions {
+  readonly channels: Channels;
+  readonly ownRoster: Roster | undefined;
+  readonly source: ShareSource | undefined;
+}
+
+/** Answers the invitations of one confirmed session, one after the other, until the ceremony ends. */
+export class JoinSession {
+  readonly #setting: JoinSetting;
+  readonly #channels: Channels;
+  readonly #first: SignedInvitation;
+  readonly #consent: Consent;
+  readonly #shares: OwnShares;
+  readonly #delivery: Delivery;
+  #turn: Turn | undefined;
+  /** The invitation whose ticket opens the mailbox. */
+  #ticketOf: SignedInvitation | undefined;
+  #deniedSince: number | undefined;
+
+  constructor(setting: JoinSetting, first: SignedInvitation, { channels, ownRoster, source }: SessionOptions) {
+    this.#setting = setting;
+    this.#channels = channels;
+    this.#first = first;
+    this.#consent = new Consent(setting, channels, ownRoster);
+    this.#shares = new OwnShares(setting.context, setting.participant, source);
+    this.#delivery = new Delivery(setting, channels);
+  }
+
+  /** @throws QuorateError `ceremony-interrupted` if the administrator stops; any error that must stop a custodian. */
+  async run(): Promise<SessionEnd> {
+    const { inbox } = this.#channels;
+    try {
+      for (;;) {
+        this.#setting.context.prompts.quiet(true);
+        await this.#channels.poll();
+        await this.#delivery.advance();
+        const next = inbox.successor(this.#first);
+        if (next !== undefined) return { kind: 'resumed', next };
+        const status = inbox.status(this.#first);
+        if (status !== undefined && isFinal(status)) return await this.#finish(status);
+        const invitation = inbox.latest(this.#first);
+        if (inbox.isOpen(invitation)) await this.#advanceTurn(invitation);
+        await this.#openMailbox(invitation, 'if needed');
+        this.#noticeDeniedTicket();
+        if ((await this.#readInput()) === 'stop') return this.#leave();
+      }
+    } finally {
+      this.#shares.wipe();
+    }
+  }
+
+  async #advanceTurn(invitation: SignedInvitation): Promise<void> {
+    const { context, participant } = this.#setting;
+    const { inbox } = this.#channels;
+    if (this.#turn?.invitation !== invitation) {
+      this.#turn = { invitation, state: 'new' };
+      const { number, title } = invitation.step;
+      context.output.say();
+      for (const line of hangingLines(`Step ${number}: `, title)) context.output.say(context.output.paint.strong(line));
+    }
+    const turn = this.#turn;
+    if (turn.state === 'new') {
+      if (inbox.hasReceived(invitation, participant.name))
+        return this.#close(turn, 'The administrator has your receipt.');
+      if (!concerns(invitation, participant.name)) return this.#close(turn, 'This step needs nothing from you.');
+      await this.#seekConsent(turn);
+    }
+    if (turn.state === 'agreed' && Date.now() >= (turn.retryAt ?? 0)) await this.#answer(turn);
+  }
+
+  async #seekConsent(turn: Turn): Promise<void> {
+    const { context, participant } = this.#setting;
+    const { invitation } = turn;
+    const { kind } = await (await openJournal(context, participant, invitation, 'home')).read();
+    // With an answer in the journal only the receipt is sent again, and no share.
+    const decision = kind === 'done' || kind === 'answered' ? 'yes' : await this.#consent.ask(invitation);
+    if (decision === 'no') {
+      turn.state = 'declined';
+      this.#say('Your share was not sent. Type "again" to be asked again, or "stop" to leave.');
+      return;
+    }
+    if (decision === 'withdrawn') return this.#close(turn, NOT_NEEDED);
+    await this.#openMailbox(invitation, 'now');
+    await this.#channels.poll();
+    if (this.#channels.inbox.isOpen(invitation)) turn.state = 'agreed';
+    else this.#close(turn, kind === 'nothing' ? NOT_NEEDED : 'You have answered this step before.');
+  }
+
+  async #answer(turn: Turn): Promise<void> {
+    const { context, participant } = this.#setting;
+    const { invitation } = turn;
+    const journal = await openJournal(context, participant, invitation, 'home');
+    try {
+      const receipt = await answerInvitation(this.#setting, invitation, {
+        journal,
+        readShare: (request) => this.#shares.read(request),
+        onNewShare: () => Promise.resolve(this.#say('Your new share is stored, still encrypted to you.')),
+      });
+      turn.state = 'done';
+      for (const line of answerLines(receipt.body)) this.#say(line);
+      await this.#delivery.start(invitation, journal.file, receipt.line);
+    } catch (error) {
+      assertFault(error);
+      if (error instanceof VoidInvitation) return this.#close(turn, NOT_NEEDED);
+      if (!TRANSIENT.has(error.code)) throw error;
+      turn.retryAt = Date.now() + RETRY_DELAY_MS;
+      if (turn.lastError !== error.code) this.#say(`${error.message}. Trying again; type "stop" to leave.`);
+      turn.lastError = error.code;
+    }
+  }
+
+  #close(turn: Turn, message: string): void {
+    turn.state = 'done';
+    this.#say(message);
+  }
+
+  /** Decrypting the ticket may cost a passphrase, so with a shared folder it waits until a share is given anyway. */
+  async #openMailbox(invitation: SignedInvitation, when: 'now' | 'if needed'): Promise<void> {
+    const { login, cluster, participant } = this.#setting;
+    if (this.#ticketOf === invitation || !login.hasEnclosedTicket(invitation)) return;
+    if (when === 'if needed' && this.#ticketOf === undefined && this.#channels.sharesFolder(invitation)) return;
+    this.#ticketOf = invitation;
+    if (when === 'if needed' && participant.keys.needsPassphrase()) {
+      this.#say('Your passphrase opens your ticket, which fetches the next steps. No share is sent.');
+    }
+    try {
+      const token = await login.openEnclosedTicket(invitation);
+      this.#channels.mailbox = new Mailbox(invitation.ceremony, cluster.peers, (peer) =>
+        Promise.resolve(peer.session(token)),
+      );
+    } catch (error) {
+      assertFault(error);
+      if (error.code !== 'share-undecryptable' && error.code !== 'program-missing') throw error;
+      this.#say(`Your ticket cannot be decrypted: ${error.message}. Later invitations must come as files.`);
+    }
+  }
+
+  #noticeDeniedTicket(): void {
+    if (this.#channels.mailbox?.isDenied !== true) this.#deniedSince = undefined;
+    else this.#deniedSince ??= Date.now();
+    if (Date.now() - (this.#deniedSince ?? Infinity) < DENIED_NOTICE_AFTER_MS) return;
+    this.#deniedSince = Infinity;
+    this.#say('Your ticket no longer works: the ceremony has ended or was stopped. Ask the administrator.');
+    this.#say('Paste a new invitation here, or type "stop" to leave.');
+  }
+
+  async #readInput(): Promise<'stop' | undefined> {
+    const line = await this.#setting.context.prompts.pasted(POLL_INTERVAL_MS);
+    if (line === undefined) return undefined;
+    const word = line?.replaceAll('"', '').toLowerCase() ?? 'stop';
+    if (word === 'stop') return 'stop';
+    if (word === 'receipt') this.#delivery.print();
+    else if (word === 'again' && this.#turn?.state === 'declined') this.#turn.state = 'new';
+    else if (!(await this.#addTyped(line ?? ''))) {
+      this.#say('That is not an invitation or its file. Other answers are "receipt", "again" and "stop".');
+    }
+    return undefined;
+  }
+
+  /** Takes a pasted invitation, or the name of its file. */
+  async #addTyped(line: string): Promise<boolean> {
+    const { cwd, env } = this.#setting.context;
+    const file = findTypedPath(line, cwd, env);
+    const text = file === undefined ? line : await readText(resolve(cwd, file)).catch(() => '');
+    return this.#channels.inbox.add(text);
+  }
+
+  #leave(): SessionEnd {
+    const { ceremony } = this.#first;
+    this.#setting.context.output.result({ ceremony, state: 'left' }, () => [
+      '',
+      'You have left the ceremony. Run the same command to rejoin it.',
+    ]);
+    return { kind: 'ended' };
+  }
+
+  async #finish({ state, roster, ceremony, session }: Status): Promise<SessionEnd> {
+    const { context, participant } = this.#setting;
+    const { home, name } = participant;
+    if (state === 'complete' && roster !== undefined) await markLive(home, roster);
+    await this.#channels.mailbox?.submit(farewellLine(session.key, name));
+    if (state === 'stopped') {
+      throw new QuorateError('ceremony-interrupted', 'the administrator has stopped the ceremony before its end', {
+        hint: 'Keep your old and new shares. When the ceremony is resumed, join with its new invitation.',
+      });
+    }
+    await this.#channels.removeUnreadReceipts();
+    const live = roster === undefined ? undefined : await findShare(home, roster, name);
+    const advice =
+      live?.ceremony === ceremony
+        ? `Your live share is now generation ${live.generation} of ${live.cluster}. Back up ` +
+          `${shownPath(context.cwd, home)}, and fetch the new roster when it is reviewed.`
+        : 'Nothing more is needed from you.';
+    context.output.result({ ceremony, state }, () => ['', 'The ceremony is complete.', ...wrapLines(advice)]);
+    return { kind: 'ended' };
+  }
+
+  #say(text: string): void {
+    for (const line of wrapLines(text, 80, '  ')) this.#setting.context.output.say(line);
+  }
+}

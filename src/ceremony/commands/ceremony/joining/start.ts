@@ -1,0 +1,163 @@
+import { statSync } from 'node:fs';
+import { dirname } from 'node:path';
+import type { Context } from '../../../../cli/context.ts';
+import { QuorateError } from '../../../../core/errors.ts';
+import { readText } from '../../../../core/files/files.ts';
+import { shownPath } from '../../../../core/layout.ts';
+import { loadScript } from '../../../load.ts';
+import { type Invitation, parseInvitation } from '../../../remote/invitation.ts';
+import { Channels } from '../../../remote/joining/channels.ts';
+import { isSigned, type SignedInvitation } from '../../../remote/joining/inbox.ts';
+import { type CustodianKeys, openCustodianKeys } from '../../custodian/keys.ts';
+import { endLogin } from '../conduct.ts';
+import { loadRosters, placeName } from '../place.ts';
+import { CustodianLogin } from './login.ts';
+import { joinOnce, type OnceOptions } from './once.ts';
+import { confirmSession } from './overview.ts';
+import { identify, listPeople } from './participant.ts';
+import { JoinSession } from './session.ts';
+import type { JoinSetting } from './step.ts';
+
+const POLL_INTERVAL_MS = 1000;
+
+export interface JoinOptions extends OnceOptions {
+  /** The invitation's file, or the shared folder. */
+  readonly path: string | undefined;
+  /** Whether to answer one invitation and exit. */
+  readonly once: boolean;
+  readonly as: string | undefined;
+  readonly key: string | undefined;
+  readonly ticket: string | undefined;
+}
+
+/** Takes part in a ceremony from this machine, for one invitation or until the ceremony ends. */
+export async function join(context: Context, options: JoinOptions): Promise<void> {
+  const keys = await openCustodianKeys(context);
+  try {
+    if (keys.identity === undefined && options.key === undefined) {
+      throw new QuorateError('usage', 'this machine has no custodian key, and no SSH key is named', {
+        hint: 'With your own gpg and SSH keys: quorate ceremony join INVITATION --key ~/.ssh/id_ed25519',
+      });
+    }
+    const { path } = options;
+    const isFolder = path !== undefined && statSync(path, { throwIfNoEntry: false })?.isDirectory() === true;
+    const channels = new Channels(path === undefined ? context.cwd : isFolder ? path : dirname(path));
+    const first = isFolder ? await waitInFolder(context, channels, path, options) : await readInvitation(context, path);
+    if (options.once || !isSigned(first) || first.task.give === 'backup-piece') {
+      await joinOneStep(context, keys, first, options);
+      return;
+    }
+    channels.inbox.addInvitation(first);
+    await channels.poll();
+    let current: SignedInvitation | undefined = channels.inbox.successor(first) ?? channels.inbox.latest(first);
+    while (current !== undefined) current = await joinSession(context, keys, current, channels, options);
+  } finally {
+    keys.close();
+  }
+}
+
+async function joinOneStep(
+  context: Context,
+  keys: CustodianKeys,
+  invitation: Invitation,
+  options: JoinOptions,
+): Promise<void> {
+  const { task } = invitation;
+  if (task.give !== 'backup-piece') {
+    return withSetting(context, keys, invitation, options, (setting) => joinOnce(setting, invitation, options));
+  }
+  const loaded = await loadScript(invitation.script, 'the script in the invitation');
+  const participant = await identify(context, keys, options, { invitation, loaded });
+  return (await import('./restore.ts')).joinRestore(context, { ...options, invitation, participant }, loaded, task);
+}
+
+/** @returns an invitation of the session that has resumed the ceremony, if that is how this session ended. */
+async function joinSession(
+  context: Context,
+  keys: CustodianKeys,
+  invitation: SignedInvitation,
+  channels: Channels,
+  options: JoinOptions,
+): Promise<SignedInvitation | undefined> {
+  return withSetting(context, keys, invitation, options, async (setting) => {
+    const { cluster, namespace } = setting.loaded.script;
+    const { roster: ownRoster } = await loadRosters(context, placeName(cluster, namespace));
+    assertTakesPart(setting, invitation, ownRoster?.shares.map(({ holder }) => holder) ?? []);
+    context.prompts.quiet(true);
+    await confirmSession(setting, invitation, ownRoster);
+    channels.mailbox = undefined;
+    const end = await new JoinSession(setting, invitation, { channels, ownRoster, source: options.source }).run();
+    if (end.kind === 'ended') return undefined;
+    context.output.say();
+    context.output.say('The ceremony was resumed, with new words.');
+    return end.next;
+  });
+}
+
+async function withSetting<T>(
+  context: Context,
+  keys: CustodianKeys,
+  invitation: Invitation,
+  options: JoinOptions,
+  work: (setting: JoinSetting) => Promise<T>,
+): Promise<T> {
+  const loaded = await loadScript(invitation.script, 'the script in the invitation');
+  const participant = await identify(context, keys, options, { invitation, loaded });
+  const cluster = await context.cluster({ cluster: loaded.script.cluster });
+  const login = new CustodianLogin(context, cluster, participant, options.ticket);
+  try {
+    return await work({ context, participant, loaded, cluster, login });
+  } finally {
+    await endLogin(context, login);
+  }
+}
+
+/** Without this check a mistyped name would wait through the whole ceremony. @throws QuorateError `share-owner`. */
+function assertTakesPart(
+  { participant, loaded }: JoinSetting,
+  invitation: Invitation,
+  holders: readonly string[],
+): void {
+  const names = new Set([...listPeople(invitation, loaded).map(({ name }) => name), ...holders]);
+  if (names.has(participant.name)) return;
+  throw new QuorateError('share-owner', `${participant.name} is not a custodian in this ceremony`, {
+    hint: `Give your name with --as. The custodians are ${[...names].join(', ')}.`,
+  });
+}
+
+async function waitInFolder(
+  { output, prompts, cwd }: Context,
+  channels: Channels,
+  folder: string,
+  { once }: JoinOptions,
+): Promise<Invitation> {
+  if (once) {
+    throw new QuorateError('usage', 'a join for one step needs the file of the invitation, not a folder', {
+      hint: 'A join stays open only at a terminal, and without --once, --words, --receipt, --keep and --share-fd.',
+    });
+  }
+  for (let polls = 0; ; polls += 1) {
+    await channels.poll();
+    const running = channels.inbox.running();
+    if (running !== undefined) return running;
+    if (polls === 0) output.say(`Waiting for an invitation in ${shownPath(cwd, folder)}`);
+    const line = await prompts.pasted(POLL_INTERVAL_MS);
+    if (line === null) throw new QuorateError('cancelled', 'no invitation arrived');
+    if (line !== undefined) channels.inbox.add(line);
+  }
+}
+
+async function readInvitation({ prompts, output }: Context, file: string | undefined): Promise<Invitation> {
+  if (file !== undefined) return parseInvitation(await readText(file));
+  if (!prompts.interactive) {
+    throw new QuorateError('terminal-needed', 'there is no terminal to paste an invitation at', {
+      hint: 'Name its file: quorate ceremony join INVITATION.',
+    });
+  }
+  output.say('Paste the invitation (it is not shown):');
+  for (;;) {
+    const line = await prompts.pasted(60_000);
+    if (line === null) throw new QuorateError('cancelled', 'no invitation was pasted');
+    if (line !== undefined) return parseInvitation(line);
+  }
+}

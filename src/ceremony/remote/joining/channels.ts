@@ -1,0 +1,61 @@
+import { unlink } from 'node:fs/promises';
+import { basename } from 'node:path';
+import { assertFault } from '../../../core/errors.ts';
+import type { Mailbox } from '../mailbox.ts';
+import { listSharedFiles, readSharedFile, writeSharedFile } from '../shared-folder.ts';
+import { parseStatus } from '../status.ts';
+import { Inbox, type SignedInvitation } from './inbox.ts';
+
+/** A custodian's end of the channels to the administrator: a folder, and the cluster's mailbox. */
+export class Channels {
+  readonly inbox = new Inbox();
+  /** Set once the custodian's ticket is decrypted. */
+  mailbox: Mailbox | undefined;
+  readonly #folder: string;
+  readonly #readInvitations = new Set<string>();
+  /** The keys of the sessions that write their status to the folder. */
+  readonly #folderSessions = new Set<string>();
+  readonly #written = new Set<string>();
+
+  constructor(folder: string) {
+    this.#folder = folder;
+  }
+
+  /** Whether the administrator writes to this folder, as opposed to one into which an invitation was only saved. */
+  sharesFolder({ session }: SignedInvitation): boolean {
+    return this.#folderSessions.has(session.key);
+  }
+
+  async poll(): Promise<void> {
+    for (const path of await listSharedFiles(this.#folder, '.invitation', '.status')) {
+      const text = this.#readInvitations.has(path) ? undefined : await readSharedFile(path);
+      if (text === undefined || !this.inbox.add(text)) continue;
+      const status = parseStatus(text);
+      if (status === undefined) this.#readInvitations.add(path);
+      else this.#folderSessions.add(status.session.key);
+    }
+    for (const line of (await this.mailbox?.readPublished()) ?? []) this.inbox.add(line);
+  }
+
+  /** Sends a receipt by every channel. @returns whether a channel took it. */
+  async send(invitation: SignedInvitation, file: string, line: string): Promise<boolean> {
+    const isInFolder = this.sharesFolder(invitation) && (await this.#write(basename(file), line));
+    const isInMailbox = (await this.mailbox?.submit(line)) === true;
+    return isInFolder || isInMailbox;
+  }
+
+  /** Removes the receipts that the administrator has not set aside, which the next ceremony would have to refuse. */
+  async removeUnreadReceipts(): Promise<void> {
+    for (const path of this.#written) await unlink(path).catch(() => undefined);
+  }
+
+  async #write(name: string, line: string): Promise<boolean> {
+    try {
+      this.#written.add(await writeSharedFile(this.#folder, name, line));
+      return true;
+    } catch (error) {
+      assertFault(error);
+      return false;
+    }
+  }
+}

@@ -1,0 +1,83 @@
+import { isQuorateError } from '../../../core/errors.ts';
+import { type Invitation, parseInvitation, sessionDigest } from '../invitation.ts';
+import type { SessionSignature } from '../session-key.ts';
+import { isFinal, parseStatus, type Status } from '../status.ts';
+
+export type SignedInvitation = Invitation & { readonly session: SessionSignature };
+
+export const isSigned = (invitation: Invitation): invitation is SignedInvitation => invitation.session !== undefined;
+
+/**
+ * Keeps the latest invitation and status of each session, whichever channel brought them and in whichever order.
+ * Anybody can create a session, so a session counts only after the custodian has compared its words.
+ */
+export class Inbox {
+  readonly #invitations = new Map<string, SignedInvitation>();
+  readonly #statuses = new Map<string, Status>();
+
+  /** @returns whether the line is a signed invitation or status message. */
+  add(line: string): boolean {
+    const status = parseStatus(line);
+    if (status !== undefined) {
+      const known = this.#statuses.get(status.session.key)?.session.sequence ?? 0;
+      if (status.session.sequence > known) this.#statuses.set(status.session.key, status);
+      return true;
+    }
+    try {
+      const invitation = parseInvitation(line);
+      if (isSigned(invitation)) this.addInvitation(invitation);
+      return isSigned(invitation);
+    } catch (error) {
+      if (isQuorateError(error, 'invitation-invalid')) return false;
+      throw error;
+    }
+  }
+
+  addInvitation(invitation: SignedInvitation): void {
+    const digest = sessionDigest(invitation);
+    const known = this.#invitations.get(digest)?.session.sequence ?? 0;
+    if (invitation.session.sequence > known) this.#invitations.set(digest, invitation);
+  }
+
+  /** Returns the latest invitation of the same session. */
+  latest(invitation: SignedInvitation): SignedInvitation {
+    return this.#invitations.get(sessionDigest(invitation)) ?? invitation;
+  }
+
+  status({ session }: SignedInvitation): Status | undefined {
+    return this.#statuses.get(session.key);
+  }
+
+  /** Whether the invitation still wants shares, as far as any message says. */
+  isOpen(invitation: SignedInvitation): boolean {
+    const { sequence } = invitation.session;
+    if (this.latest(invitation).session.sequence > sequence) return false;
+    const status = this.status(invitation);
+    if (status === undefined || status.invitation < sequence) return true;
+    return status.invitation === sequence && status.state === 'collecting';
+  }
+
+  /** Whether the administrator has confirmed this custodian's receipt for the invitation. */
+  hasReceived(invitation: SignedInvitation, custodian: string): boolean {
+    const status = this.status(invitation);
+    return status?.invitation === invitation.session.sequence && status.received.includes(custodian);
+  }
+
+  /** Returns an invitation of the session that has resumed the same ceremony, if there is one. */
+  successor(invitation: SignedInvitation): SignedInvitation | undefined {
+    const { ceremony, session } = invitation;
+    return this.#newest((other) => other.ceremony === ceremony && other.session.started > session.started);
+  }
+
+  /** Returns an invitation of the session that started last, unless that session has ended. */
+  running(): SignedInvitation | undefined {
+    const newest = this.#newest(() => true);
+    const status = newest && this.status(newest);
+    return status !== undefined && isFinal(status) ? undefined : newest;
+  }
+
+  #newest(matches: (invitation: SignedInvitation) => boolean): SignedInvitation | undefined {
+    const found = [...this.#invitations.values()].filter(matches);
+    return found.sort((a, b) => a.session.started.localeCompare(b.session.started)).at(-1);
+  }
+}

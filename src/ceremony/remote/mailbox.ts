@@ -1,0 +1,120 @@
+import { assertFault } from '../../core/errors.ts';
+import type { Method, Peer, Reply, Session } from '../../vault/peer.ts';
+import { LOCK_PLACE } from '../lock.ts';
+import { sha256 } from '../record/line.ts';
+
+/**
+ * Carries invitations and receipts through the cluster's KV store while the cluster is unsealed. Every message is
+ * signed, so the store is not trusted. No failure here stops a ceremony: files and pasting remain.
+ */
+
+const REQUEST_TIMEOUT_MS = 3000;
+
+type Login = (peer: Peer) => Promise<Session>;
+
+export class Mailbox {
+  readonly #ceremony: string;
+  readonly #peers: Peer[];
+  readonly #login: Login;
+  readonly #read = new Set<string>();
+  /** Whether the last request was denied, as it is with a revoked ticket. */
+  isDenied = false;
+
+  constructor(ceremony: string, peers: readonly Peer[], login: Login) {
+    this.#ceremony = ceremony;
+    this.#peers = [...peers];
+    this.#login = login;
+  }
+
+  /** Replaces the administrator's messages: the latest invitation and its status. */
+  async publish(lines: readonly string[]): Promise<boolean> {
+    return this.#write('invitation', lines);
+  }
+
+  async readPublished(): Promise<readonly string[]> {
+    return (await this.#readLines('invitation')) ?? [];
+  }
+
+  /** Sends a custodian's message. Sending the same line again replaces the same entry. */
+  async submit(line: string): Promise<boolean> {
+    return this.#write(`receipts/${sha256(line).slice(-32)}`, [line]);
+  }
+
+  /** Returns the custodians' messages that no earlier call has returned. */
+  async collect(): Promise<readonly string[]> {
+    const lines: string[] = [];
+    for (const entry of await this.#listSubmitted()) {
+      if (this.#read.has(entry)) continue;
+      const found = await this.#readLines(entry);
+      if (found === undefined) break;
+      this.#read.add(entry);
+      lines.push(...found.slice(0, 1));
+    }
+    return lines;
+  }
+
+  /** Deletes all entries of the ceremony, with their versions. */
+  async clear(): Promise<void> {
+    for (const entry of ['invitation', ...(await this.#listSubmitted())]) {
+      if ((await this.#request('DELETE', this.#path('metadata', entry))) === undefined) return;
+    }
+  }
+
+  #path(section: 'data' | 'metadata', entry: string): string {
+    return `${LOCK_PLACE.mount}/${section}/remote/${this.#ceremony}/${entry}`;
+  }
+
+  async #write(entry: string, lines: readonly string[]): Promise<boolean> {
+    return (await this.#request('POST', this.#path('data', entry), { data: { lines } }))?.status === 200;
+  }
+
+  async #readLines(entry: string): Promise<readonly string[] | undefined> {
+    const reply = await this.#request('GET', this.#path('data', entry));
+    if (reply?.status !== 200) return undefined;
+    return strings((reply.body as { data?: { data?: { lines?: unknown } } } | null)?.data?.data?.lines);
+  }
+
+  async #listSubmitted(): Promise<readonly string[]> {
+    const reply = await this.#request('LIST', this.#path('metadata', 'receipts/'));
+    const names = strings((reply?.body as { data?: { keys?: unknown } } | null | undefined)?.data?.keys);
+    return names.filter((name) => /^[0-9a-f]{32}$/.test(name)).map((name) => `receipts/${name}`);
+  }
+
+  /** Any unsealed peer serves or forwards these requests. A peer that fails moves to the end of the list. */
+  async #request(method: Method, path: string, body?: unknown): Promise<Reply | undefined> {
+    this.isDenied = false;
+    for (const peer of this.#peers.slice()) {
+      const reply = await this.#requestAt(peer, method, path, body);
+      if (reply !== undefined && (reply.status < 300 || reply.status === 404)) {
+        this.isDenied = false;
+        return reply;
+      }
+      this.isDenied ||= reply?.status === 403;
+      this.#peers.push(...this.#peers.splice(0, 1));
+    }
+    return undefined;
+  }
+
+  async #requestAt(peer: Peer, method: Method, path: string, body: unknown): Promise<Reply | undefined> {
+    let session: Session | undefined;
+    try {
+      session = await this.#login(peer);
+      return await session.request(method, path, body, { timeout: REQUEST_TIMEOUT_MS, impatient: true });
+    } catch (error) {
+      assertFault(error);
+      return undefined;
+    } finally {
+      session?.close();
+    }
+  }
+}
+
+/** The message with which a custodian confirms the final status, after which their ticket can be revoked. */
+export const farewellLine = (sessionKey: string, custodian: string): string =>
+  `quorate-farewell:${sha256(`${sessionKey} ${custodian}`).slice(-32)}`;
+
+export const isFarewell = (line: string): boolean => line.startsWith('quorate-farewell:');
+
+function strings(value: unknown): readonly string[] {
+  return Array.isArray(value) ? value.filter((item): item is string => typeof item === 'string') : [];
+}

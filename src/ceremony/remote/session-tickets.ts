@@ -1,0 +1,86 @@
+import { assertFault, QuorateError } from '../../core/errors.ts';
+import type { Peer, Session } from '../../vault/peer.ts';
+import { refusal } from '../../vault/refusal.ts';
+import type { Run } from '../kind.ts';
+import { withLogin } from '../leadership.ts';
+import { checksOf, openingOf, type RecordLine } from '../record/events.ts';
+import { renderOpenTicket } from './joining/ticket.ts';
+import { ticketKeys } from './ticket-keys.ts';
+import { TICKET_ROLE, TICKET_TTL_SECONDS } from './ticket-role.ts';
+import { plainName } from './tickets.ts';
+
+/** Tickets of the fixed token role. They travel inside the invitations, each encrypted to its custodian's key. */
+
+/** The code of the record's entry for one ticket. */
+const TICKET_CHECK = 'ticket';
+/** Tickets are replaced an hour before they expire, so that none expires while an invitation is being answered. */
+const REISSUE_AFTER_MS = (TICKET_TTL_SECONDS - 3600) * 1000;
+const REVOKE_TIMEOUT_MS = 5000;
+
+export interface SessionTickets {
+  readonly issuedAt: number;
+  readonly tickets: { readonly holder: string; readonly ciphertext: string }[];
+}
+
+export const needsReissue = ({ issuedAt }: SessionTickets): boolean => Date.now() - issuedAt > REISSUE_AFTER_MS;
+
+/**
+ * Issues a ticket to every custodian whose public key is found.
+ * @returns undefined if the cluster has no ticket role that this login may use; the preflight has reported that.
+ */
+export async function issueSessionTickets(run: Run, active: Peer): Promise<SessionTickets | undefined> {
+  return withLogin(run, active, async (session) => {
+    if ((await session.request('GET', `auth/token/roles/${TICKET_ROLE}`)).status !== 200) return undefined;
+    const { id: ceremony } = openingOf(run.events);
+    const issued: SessionTickets = { issuedAt: Date.now(), tickets: [] };
+    for (const [holder, key] of await ticketKeys(run)) {
+      const { token, accessor } = await createToken(session, ceremony, holder);
+      const finding = `a ticket was issued to ${holder}, encrypted to their OpenPGP key`;
+      await run.record({ event: 'check', code: TICKET_CHECK, ok: true, finding, facts: { holder, accessor } });
+      const plaintext = Buffer.from(renderOpenTicket({ ceremony, holder, token }));
+      const ciphertext = await run.tools.encryptToKey(plaintext, key).finally(() => plaintext.fill(0));
+      issued.tickets.push({ holder, ciphertext });
+    }
+    return issued;
+  });
+}
+
+async function createToken(
+  session: Session,
+  ceremony: string,
+  holder: string,
+): Promise<{ readonly token: string; readonly accessor: string }> {
+  const path = `auth/token/create/${TICKET_ROLE}`;
+  const reply = await session.request('POST', path, {
+    policies: [TICKET_ROLE],
+    ttl: `${TICKET_TTL_SECONDS}s`,
+    display_name: plainName(holder),
+    meta: { ceremony, custodian: holder },
+  });
+  if (reply.status !== 200) throw refusal(session.peer.name, `POST ${path}`, reply);
+  const { client_token: token, accessor } = (reply.body as { auth?: Record<string, unknown> } | null)?.auth ?? {};
+  if (typeof token === 'string' && typeof accessor === 'string') return { token, accessor };
+  throw new QuorateError('server-response', `${session.peer.name} returned no token for the ticket of ${holder}`);
+}
+
+/** Returns the accessors of all tickets in a record, including those of sessions that were killed. */
+export function ticketAccessors(events: readonly RecordLine[]): readonly string[] {
+  return checksOf(events, TICKET_CHECK).map(({ facts }) => String(facts?.['accessor'] ?? ''));
+}
+
+/** Revokes tickets and looks each one up again. @returns the accessors that are not known to be revoked. */
+export async function revokeSessionTickets(session: Session, accessors: readonly string[]): Promise<readonly string[]> {
+  const left: string[] = [];
+  const options = { timeout: REVOKE_TIMEOUT_MS, repeatable: true };
+  for (const accessor of accessors) {
+    try {
+      await session.request('POST', 'auth/token/revoke-accessor', { accessor }, options);
+      const { errors } = await session.request('POST', 'auth/token/lookup-accessor', { accessor }, options);
+      if (!errors.some((line) => /invalid accessor|bad token/.test(line))) left.push(accessor);
+    } catch (error) {
+      assertFault(error);
+      left.push(accessor);
+    }
+  }
+  return left;
+}

@@ -1,0 +1,35 @@
+import { existsSync } from 'node:fs';
+import { homedir } from 'node:os';
+import { resolve } from 'node:path';
+
+export type Variables = Readonly<Record<string, string | undefined>>;
+
+const VARIABLE = String.raw`\$\{\w+\}|\$\w+`;
+/** A quote may still be open, because the path is also read while it is typed. */
+const SHELL_SYNTAX = new RegExp(String.raw`^~(?=/|$)|'[^']*'?|"(?:\\.|[^"])*"?|\\.|${VARIABLE}`, 'g');
+const SYNTAX_IN_DOUBLE_QUOTES = new RegExp(String.raw`^"|"$|\\[$"\\\x60]|${VARIABLE}`, 'g');
+
+/**
+ * Expands `~`, variables, quotes and backslashes as a POSIX shell does. Unlike a shell it runs nothing, and keeps
+ * unquoted spaces and unset variables.
+ */
+export function expandPath(text: string, env: Variables): string {
+  const expand = (part: string): string => {
+    if (part.startsWith('\\')) return part.slice(1);
+    return part === '"' ? '' : (env[part.replaceAll(/[${}]/g, '')] ?? part);
+  };
+  return text.trim().replaceAll(SHELL_SYNTAX, (part) => {
+    if (part === '~') return env['HOME'] ?? homedir();
+    if (part.startsWith("'")) return part.replaceAll("'", '');
+    return part.startsWith('"') ? part.replaceAll(SYNTAX_IN_DOUBLE_QUOTES, expand) : expand(part);
+  });
+}
+
+/**
+ * The existing file that an answer names, relative to `folder` or absolute. The literal name comes first, so that
+ * `O'Neill.pgp` needs no quotes. A final `#2`, which selects a share in the file, is kept.
+ */
+export function findTypedPath(text: string, folder: string, env: Variables): string | undefined {
+  const exists = (path: string): boolean => path !== '' && existsSync(resolve(folder, path));
+  return [text.trim(), expandPath(text, env)].find((path) => exists(path) || exists(path.replace(/#\d+$/, '')));
+}
