@@ -7,7 +7,7 @@ ceremony: init
 title: Initialisation of prod-eu
 cluster: prod-eu                  # from quorate.yaml
 # namespace: team/a               # creates this namespace, with a seal of its own, in a cluster that lives already
-#                                 # (OpenBao). Leave out root-token, ceremony-login and audit then
+#                                 # (OpenBao). Leave out root-token, ceremony-login, remote-custodians and audit then
 
 shares: 5                         # one for each custodian below
 threshold: 3                      # how many of them together unseal
@@ -95,7 +95,7 @@ first-writes:
         # Seals every peer. Take this out where only an operator with another login may.
         path "sys/seal" { capabilities = ["create", "update", "sudo"] }
 
-  # Only for remote custodians without logins of their own: to issue them tickets (quorate custodian ticket).
+  # Only for tickets that are issued by hand (quorate custodian ticket), as remote custodians of a namespace need.
   # Whoever has this could write anything into the policy of the tickets, and so give itself any right. Add it to the
   # policies of the ceremony login below, or give it to another login.
   - path: sys/policies/acl/ceremony-tickets
@@ -113,6 +113,11 @@ ceremony-login:
   role: ceremony
   policies: [ceremony]
   secret-id-file: ceremony-login.secret-id
+
+# Lets custodians take part in later ceremonies from their own machines, without logins. Writes the token role and
+# policy quorate-custodian (submit a share; start or cancel nothing), and gives the ceremony login the policy
+# ceremony-remote, which issues such tokens and no others. Keep the custodians' public keys in keys/.
+remote-custodians: true
 
 audit: required                   # `none` only for a lab
 

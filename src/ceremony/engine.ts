@@ -9,7 +9,7 @@ import { acceptedIn, findingLines, preflightFailed, recordFindings, type Finding
 import { reportPlaintext } from './preflight.ts';
 import type { Run, Step } from './kind.ts';
 import { custodiansOf, type LoadedScript, scriptKeys, withKnownKeys } from './load.ts';
-import { lookAndOffer } from './offers.ts';
+import { cannotStart, lookAndOffer } from './offers.ts';
 import { hashedIn, recordAuditHashes } from './record/audit/hashes.ts';
 import { linesOf, openingOf, type RecordEvent } from './record/events.ts';
 import { RECORD_FILE, SCRIPT_FILE } from './record/folder.ts';
@@ -37,6 +37,8 @@ export interface CeremonySetting extends Omit<Run, 'folder' | 'events' | 'record
   readonly quorate: { readonly version: string; readonly build: string };
   /** Findings that may fail, with the reason that the record keeps. */
   readonly accepted: ReadonlyMap<string, string>;
+  /** Asks the administrator a question with the answers yes and no; undefined without a terminal. */
+  readonly confirm?: ((question: string) => Promise<boolean>) | undefined;
   /** Called before each step, for the printed script. */
   readonly onStep?: (number: number, step: Step, steps: number) => void;
 }
@@ -157,15 +159,16 @@ async function execute(
   recorder: Recorder,
   folder: string,
 ): Promise<CeremonyOutcome> {
-  const { kind, script } = loaded;
+  const { kind } = loaded;
+  const script = withKnownKeys(loaded.script, setting.roster);
   // Of the sessions before this one.
   const begun = new Set(linesOf(recorder.lines, 'step.started').map(({ id }) => id));
   // Once it has begun, keys are judged as on the day that the ceremony was opened.
   const opened = begun.size === 0 ? undefined : recorder.lines[0];
   const past = opened === undefined ? 0 : Math.ceil((setting.tools.now().getTime() - Date.parse(opened.time)) / DAY);
   const days = Math.max(0, setting.policy['shortest-key-validity-days'] - past);
-  const { keys, findings } = await scriptKeys(script, setting.scriptFolder, setting.tools, days);
-  const steps = kind.steps(withKnownKeys(script, setting.roster), keys);
+  const { keys, findings } = await scriptKeys(loaded.script, setting.scriptFolder, setting.tools, days);
+  const steps = kind.steps(script, keys);
   let current: string | undefined;
   const accepted = new Map([...acceptedIn(recorder.lines), ...setting.accepted]);
   const run: Run & CeremonySetting = {
@@ -182,11 +185,17 @@ async function execute(
       await hashForAudit(run, event);
     },
   };
-  const look = async (): Promise<readonly Finding[]> => [
-    ...findings,
-    ...reportPlaintext(setting.cluster.peers),
-    ...(await kind.preflight(script, setting, keys)),
-  ];
+  let remoteFindings: readonly Finding[] | undefined;
+  const look = async (): Promise<readonly Finding[]> => {
+    const own = [
+      ...findings,
+      ...reportPlaintext(setting.cluster.peers),
+      ...(await kind.preflight(script, setting, keys)),
+    ];
+    // Once, and before the offers to take over the lock or to cancel an operation.
+    remoteFindings ??= await preflightRemote(run, { kind, script }, own);
+    return [...own, ...remoteFindings];
+  };
   // Later the cluster is no longer what a preflight wants to see, and what was begun must come to its end.
   const seen = begun.size === 0 ? await lookAndOffer(run, accepted, look) : findings;
   const failed = await recordFindings(recorder, seen, accepted);
@@ -230,6 +239,22 @@ async function execute(
   });
   await finishFolder(folder);
   return outcomeOf(folder, recorder);
+}
+
+/** Checks that remote custodians can take part. A resumed ceremony is not checked, because it must be able to finish. */
+async function preflightRemote(
+  run: Run & CeremonySetting,
+  { kind, script }: Pick<LoadedScript, 'kind' | 'script'>,
+  findings: readonly Finding[],
+): Promise<readonly Finding[]> {
+  if (run.remote === undefined || linesOf(run.events, 'ceremony.resumed').length > 0) return [];
+  const { askAboutTickets, checkRemote, TICKETS, warnOfTickets } = await import('./remote/preflight.ts');
+  const { accepted, confirm, people } = run;
+  const found = await checkRemote(run, { kind, script, findings });
+  if (accepted.has(TICKETS)) return found;
+  const warned = warnOfTickets(found);
+  if (confirm === undefined || cannotStart([...findings, ...warned], accepted)) return warned;
+  return askAboutTickets(found, people, confirm);
 }
 
 /** Events of what a server keeps, whatever is cancelled afterwards. */

@@ -1,7 +1,8 @@
 import type { GenericSchema } from 'valibot';
 import type { Policy } from '../config/config.ts';
 import type { OpenPgp } from '../core/openpgp/openpgp.ts';
-import type { Peer, Session } from '../vault/peer.ts';
+import type { Purpose } from '../vault/flavour.ts';
+import type { Peer, SealStatus, Session } from '../vault/peer.ts';
 import type { Wallet } from '../wallet/shares/epochs.ts';
 import type { Node } from '../wallet/shares/ports.ts';
 import type { RemoteCustodians } from './remote/custodians.ts';
@@ -83,11 +84,21 @@ export type PreflightRun = Pick<
   | 'login'
   | 'roster'
   | 'enter'
-  | 'remote'
   | 'scriptFolder'
   | 'walletNode'
   | 'temporaryServers'
->;
+> & {
+  /** Set if custodians take part from their own machines. A check without a ceremony sends no invitations. */
+  readonly remote?: RemoteCustodians | true;
+};
+
+/** What a ceremony asks of remote custodians. The script's own custodians always have to sign for their new shares. */
+export interface RemoteNeeds {
+  /** Whether a threshold of the roster's holders signs receipts. */
+  readonly usesRoster: boolean;
+  /** The operation that takes their shares, unless they only unseal. */
+  readonly operation?: Purpose;
+}
 
 /** A numbered step of the printed script. `check` prints the list, `run` executes it, `resume` asks `done`. */
 export interface Step {
@@ -109,6 +120,11 @@ export interface Kind<S extends CommonScript = CommonScript> {
   faults(script: S): readonly string[];
   /** Reads the live cluster and the keys; changes nothing. */
   preflight(script: S, run: PreflightRun, keys: ScriptKeys): Promise<readonly Finding[]>;
+  /**
+   * Describes the part of remote custodians for the preflight; undefined if they have none.
+   * @param seal undefined if no peer reports its seal.
+   */
+  remoteNeeds?(script: S, seal: SealStatus | undefined, cluster: Cluster): RemoteNeeds | undefined;
   steps(script: S, keys: ScriptKeys): readonly Step[];
 }
 

@@ -15,7 +15,7 @@ export async function lookAndOffer(
 ): Promise<readonly Finding[]> {
   let findings = await look();
   const failed = (): readonly string[] => findings.flatMap(({ ok, code }) => (ok || accepted.has(code) ? [] : [code]));
-  if (failed().some((code) => code !== LOCK && code !== UNDER_WAY)) return findings;
+  if (cannotStart(findings, accepted)) return findings;
   if (failed().includes(LOCK)) {
     const why = await offerTakeOver(run);
     if (why === undefined) return findings;
@@ -23,4 +23,9 @@ export async function lookAndOffer(
     findings = await look();
   }
   return failed().length > 0 && (await offerToCancel(run)) ? look() : findings;
+}
+
+/** Whether a finding stops the ceremony, whatever is answered at the terminal. */
+export function cannotStart(findings: readonly Finding[], accepted: ReadonlyMap<string, string>): boolean {
+  return findings.some(({ ok, code }) => !ok && !accepted.has(code) && code !== LOCK && code !== UNDER_WAY);
 }

@@ -46,7 +46,7 @@ export async function loadAgenda(given: ScriptFile | undefined): Promise<Agenda>
   const paths = new Set(own['first-writes'].map(({ path }) => path));
   const writes = [...init['first-writes'].filter(({ path }) => !paths.has(path)), ...own['first-writes']];
   return {
-    init: { ...own, 'first-writes': writes, 'ceremony-login': init['ceremony-login'] },
+    init: { ...own, 'first-writes': writes, 'ceremony-login': init['ceremony-login'], 'remote-custodians': true },
     isOwnInit: false,
     namespace,
   };

@@ -6,10 +6,12 @@ import { electedPeer, unsealedFollower } from '../ceremony/leadership.ts';
 import { REPORT_FILE } from '../ceremony/record/folder.ts';
 import { ROSTER_FILE } from '../ceremony/roster/keep.ts';
 import { loadRoster } from '../ceremony/roster/roster.ts';
+import { fileNameOf } from '../ceremony/script.ts';
 import { defined } from '../core/defined.ts';
 import { renderYaml } from '../core/documents/document.ts';
 import { fileError } from '../core/files/file-faults.ts';
-import { readText, replaceFile } from '../core/files/files.ts';
+import { readBounded, readText, replaceFile, writeExclusive } from '../core/files/files.ts';
+import { makeFolder } from '../core/files/make-folder.ts';
 import { type Flavour, FLAVOUR_NAMES } from '../vault/flavour.ts';
 import type { Peer } from '../vault/peer.ts';
 import { type Agenda, namesOf } from './agenda.ts';
@@ -88,6 +90,7 @@ export async function rehearse(options: RehearsalOptions): Promise<Rehearsal> {
     const rehearsal = await live(options, cluster, made.people, seals);
     if (!options.keep) return rehearsal;
     await preparePractice(rehearsal, agenda.init['ceremony-login']);
+    await copyPublicKeys(directory, made.people);
     await made.keep();
     await cluster.keep({ gnupgHomes: made.gnupgHomes, ...defined({ beside: seals.keyService?.cluster }) });
     kept = true;
@@ -175,4 +178,13 @@ async function preparePractice(
   const config = join(directory, CONFIG_FILE);
   // The cluster is the last thing in the file that was written for it.
   await replaceFile(config, `${await readText(config)}${more.replaceAll(/^(?=.)/gm, '    ')}`);
+}
+
+/** Puts the OpenPGP public keys where a ceremony with remote custodians looks for them. */
+async function copyPublicKeys(directory: string, people: readonly MadeUpCustodian[]): Promise<void> {
+  const folder = join(directory, 'keys');
+  await makeFolder(folder);
+  for (const { name, pgpFile } of people) {
+    await writeExclusive(join(folder, `${fileNameOf(name)}.asc`), await readBounded(pgpFile));
+  }
 }

@@ -13,7 +13,7 @@ import { type Ended, quorate, type Running, startQuorate } from './quorate.ts';
 import { writeNamespacePolicy } from './namespaces.ts';
 import { ceremonyToken } from './quorum.ts';
 import type { TestTerminal } from './terminal.ts';
-import { typeQuorate } from './typing.ts';
+import { asks, typeQuorate } from './typing.ts';
 import { waitUntil } from './wait.ts';
 
 /** An administrator and custodians who are not in one room: each has a folder, a quorate.yaml and keys of their own. */
@@ -131,10 +131,17 @@ export async function writeScript(
 
 const desks = new Map<string, TestTerminal>();
 
-/** The administrator's `quorate ARGS --remote handover`, in a terminal. */
+/** The administrator's `quorate ARGS --remote handover`, in a terminal. Asked whether custodians get tickets by hand, they confirm it. */
 export function administrate({ desk, env = {} }: Desk, ...args: readonly string[]): TestTerminal {
   const terminal = typeQuorate([...args, '--remote', 'handover'], { cwd: desk, env });
   desks.set(desk, terminal);
+  void terminal.waitFor(asks('Do they have logins')).then(
+    () => {
+      terminal.enter('y');
+    },
+    // Most ceremonies do not ask.
+    () => undefined,
+  );
   return terminal;
 }
 

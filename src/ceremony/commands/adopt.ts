@@ -13,7 +13,9 @@ import { applyToCluster, type ClusterSide, compareCluster, requireRights } from 
 import { kubernetesOptions } from './adopt/kubernetes.ts';
 import { findPeers } from './adopt/peers.ts';
 import { findRefusedLogin } from './adopt/refused-login.ts';
+import { addRemoteNeeds } from './adopt/remote.ts';
 import { findSubject, likelyName, logInAsAdministrator } from './adopt/subject.ts';
+import { remoteCustodiansOption } from './remote-custodians-option.ts';
 import { agree, changeLines } from '../../cli/changes.ts';
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { defineCommand } from '../../cli/command.ts';
@@ -41,6 +43,7 @@ export const command = defineCommand({
       value: 'PATH',
       description: "the servers' audit log, if they have none; without it, --yes creates no audit device",
     },
+    ...remoteCustodiansOption,
     'check': { description: 'only look: exit 5 when something is missing' },
     'yes': { description: 'write and change without asking' },
   },
@@ -48,6 +51,7 @@ export const command = defineCommand({
     { command: 'quorate adopt', text: 'the cluster that vault and bao speak to; shows every change, and asks' },
     { command: 'quorate adopt --address https://vault-1.example:8200 --ca ca.pem', text: 'another one' },
     { command: 'quorate adopt --kube-namespace vault --ca ca.pem', text: 'one that a Helm chart installed' },
+    { command: 'quorate adopt --remote-custodians yes', text: 'adds tickets for remote custodians, also later' },
     { command: 'quorate adopt --check', text: 'for a nightly job: exit 5 when something is missing' },
   ],
   async run(context, values) {
@@ -72,12 +76,20 @@ export const command = defineCommand({
     const { seal } = administrator;
     try {
       const hasLogin = existing !== undefined && hasEntry(config?.text ?? '', ['clusters', subject.name ?? '', 'auth']);
-      const needs = await ceremonyNeeds();
+      const basic = await ceremonyNeeds();
       const refused =
         hasLogin && values['own-login'] !== true
-          ? await findRefusedLogin(context, administrator, existing.auth, needs.role)
+          ? await findRefusedLogin(context, administrator, existing.auth, basic.role)
           : undefined;
       const makesLogin = refused !== undefined || (!hasLogin && values['own-login'] !== true);
+      const { needs, advice } = await addRemoteNeeds(context, administrator, {
+        needs: basic,
+        answer: values['remote-custodians'],
+        // Only the first run asks.
+        mayAsk: !hasLogin && !check && !yes,
+        makesLogin,
+        auth: existing?.auth,
+      });
       const options = { needs, makesLogin, check, auditFile: values['audit-file'] };
       await requireRights(context, administrator, options);
       const explicit = values.address !== undefined;
@@ -157,6 +169,7 @@ export const command = defineCommand({
         ],
       };
       output.result(outcome, () => outcomeLines(outcome, seal, output.paint));
+      for (const line of advice) output.say(line);
       if (check) return differing === 0 && file === 'same' && left.length === 0 ? EXIT.done : EXIT.unverified;
       if (left.length === 0) await offerDrill(context, await context.cluster({ cluster: name }), yes);
       return undefined;

@@ -6,6 +6,7 @@ import { readText } from '../../core/files/files.ts';
 import { acceptOptions, remoteOption, personOf } from './ceremony-setting.ts';
 import { namespaceOption } from '../../cli/cluster-options.ts';
 import { defineCommand, type OptionValues } from '../../cli/command.ts';
+import { askRemoteCustodians, remoteCustodiansOption } from './remote-custodians-option.ts';
 
 const options = {
   'cluster': { value: 'NAME', description: 'which cluster of quorate.yaml' },
@@ -19,6 +20,7 @@ const options = {
   'administrator': { value: 'NAME=KEYFILE', description: 'who the root token is encrypted to' },
   'records': { value: 'DIR', description: 'where the record goes (default: as quorate.yaml says, else ./records)' },
   'insecure-plain-shares': { description: 'for a lab: no keys, shares and root token in clear in files' },
+  ...remoteCustodiansOption,
   ...acceptOptions,
   ...remoteOption,
 } as const;
@@ -56,6 +58,11 @@ export const command = defineCommand({
       import('../load.ts'),
       import('./ceremony/closing.ts'),
     ]);
+    if (file !== undefined && values['remote-custodians'] !== undefined) {
+      throw new QuorateError('usage', '--remote-custodians is for an init without a script', {
+        hint: 'Set remote-custodians to true or false in the script.',
+      });
+    }
     const { cluster: wanted, namespace } = values;
     const choice = defined({ cluster: wanted, namespace });
     const script =
@@ -102,6 +109,7 @@ async function scriptOfFlags(context: Context, flags: Values, namespace: string 
   const cluster = config === undefined ? 'server' : chooseCluster(config, flags.cluster).name;
   const { text, file } = await readTemplate('init');
   const template = parseDocument(text, looseObject({}), { file });
+  const people = await Promise.all(custodians.map((one) => personOf(context, one, { keyless: plain })));
   if (namespace !== undefined) {
     return renderYaml({
       'ceremony': 'init',
@@ -110,11 +118,20 @@ async function scriptOfFlags(context: Context, flags: Values, namespace: string 
       namespace,
       'shares': custodians.length,
       'threshold': Number(threshold),
-      'custodians': await Promise.all(custodians.map((one) => personOf(context, one, { keyless: plain }))),
+      'custodians': people,
+      'remote-custodians': flags['remote-custodians'] === 'yes' ? true : undefined,
       'insecure-plain-shares': plain ? true : undefined,
     });
   }
   const admin = administrator === undefined ? undefined : await personOf(context, administrator, { keyless: plain });
+  // Tickets are encrypted to the custodians' keys, so a lab without keys is not asked.
+  const isRemote = await askRemoteCustodians(context, flags['remote-custodians'], !plain);
+  if (isRemote === true) {
+    context.output.warn(
+      "remote custodians also need SSH keys: after the init, add each key's fingerprint to the roster, under ssh. " +
+        'Keep their OpenPGP public keys in keys/ beside quorate.yaml',
+    );
+  }
   return renderYaml({
     ...template,
     'title': `Initialisation of ${cluster}`,
@@ -122,7 +139,8 @@ async function scriptOfFlags(context: Context, flags: Values, namespace: string 
     'shares': custodians.length,
     'threshold': Number(threshold),
     'administrator': admin === undefined ? undefined : { name: admin.name },
-    'custodians': await Promise.all(custodians.map((one) => personOf(context, one, { keyless: plain }))),
+    'custodians': people,
+    'remote-custodians': isRemote,
     'witnesses': [],
     'people': [],
     'root-token': admin?.pgp === undefined ? undefined : { pgp: admin.pgp },

@@ -25,6 +25,10 @@ export const drill: Kind<DrillScript> = {
   schema: drillScript,
   faults: (script) => participantFaults(script),
   preflight: (_script, run) => rotationPreflight(run, { takesEffect: false }),
+  remoteNeeds: (_script, seal) => ({
+    usesRoster: true,
+    operation: seal?.recoverySeal === true ? 'rotate-recovery-key' : 'rotate-root-key',
+  }),
   steps: () => [...[openStep(), drillStep(), rosterStep()].map((step) => freeingOnError(step)), unlockStep],
 };
 

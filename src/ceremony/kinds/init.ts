@@ -8,6 +8,7 @@ import { type InitScript, initScript } from './init/script.ts';
 import { initialiseStep } from './init/initialise.ts';
 import { innerWritesStep, namespaceFaults, namespaceLock } from './init/namespace.ts';
 import { proveStep } from './init/prove.ts';
+import { remoteFaults, warnOfMissingTickets } from './init/remote.ts';
 import { rosterStep } from './init/roster.ts';
 import { KnownPassword } from './init/login-session.ts';
 import { RootAccess } from './init/root-access.ts';
@@ -106,6 +107,7 @@ export const init: Kind<InitScript> = {
     ...sizeFaults(script),
     ...keyFaults(script),
     ...namespaceFaults(script),
+    ...remoteFaults(script),
   ],
 
   async preflight(script, run) {
@@ -152,10 +154,13 @@ export const init: Kind<InitScript> = {
       ...withinPolicy(script.shares, script.threshold, policy),
       ...hasWayBack(script),
       ...hasAudit(script, surveys),
+      ...warnOfMissingTickets(script, run),
       ...(await nestedSeals(script, signal, enter)),
       ...(script.namespace === undefined ? [] : await namespaceLock(run)),
     ];
   },
+
+  remoteNeeds: () => ({ usesRoster: false }),
 
   steps(script: InitScript, keys: ScriptKeys): readonly Step[] {
     const made = [initialiseStep(script, keys), proveStep(script), unsealStep(script), rosterStep(script)];

@@ -22,6 +22,9 @@ export const restart: Kind<RestartScript> = {
     ...(script.namespace === undefined ? [] : ['namespace: a restart concerns the whole cluster']),
   ],
   preflight: restartPreflight,
+  // The shares are proved by a drill.
+  remoteNeeds: (_script, seal) =>
+    seal?.type === 'shamir' ? { usesRoster: true, operation: 'rotate-root-key' } : undefined,
 
   steps(script): readonly Step[] {
     const rolling = new RollingRestart(script);

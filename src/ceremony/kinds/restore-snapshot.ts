@@ -16,7 +16,7 @@ import { inPlaceSteps } from './restore-snapshot/in-place.ts';
 import { peersStep } from './restore-snapshot/peers.ts';
 import { restorePreflight } from './restore-snapshot/preflight.ts';
 import { type RestoreSnapshotScript, restoreSnapshotScript } from './restore-snapshot/script.ts';
-import { standbysStep } from './restore-snapshot/standbys.ts';
+import { keepsStaleStandbys, standbysStep } from './restore-snapshot/standbys.ts';
 import { readLockTime } from './restore/lock-time.ts';
 import type { RestorePlan } from './restore/plan.ts';
 import { remainsStep } from './restore/remains.ts';
@@ -34,6 +34,11 @@ export const restoreSnapshot: Kind<RestoreSnapshotScript> = {
     ...(script['in-place'] && script.peer !== undefined ? ['peer: a restore in place goes to the active node'] : []),
   ],
   preflight: restorePreflight,
+  // A drill proves the shares before standbys are restarted. The roster that counts depends on the snapshot.
+  remoteNeeds: (script, seal, cluster) =>
+    script['in-place'] && seal?.type === 'shamir' && keepsStaleStandbys(seal, cluster)
+      ? { usesRoster: false, operation: 'rotate-root-key' }
+      : undefined,
 
   steps(script): readonly Step[] {
     const held = new HeldShares();

@@ -82,6 +82,8 @@ export const rootToken: Kind<RootTokenScript> = {
     ];
   },
 
+  remoteNeeds: () => ({ usesRoster: true, operation: 'generate-root' }),
+
   steps: (script): readonly Step[] => [
     needingLogin(lockStep, (run) => note(run, 'Without a login, the lock is taken later, with the root token.')),
     needingLogin(freeingOnError(countStep()), recordServerTime),

@@ -17,5 +17,6 @@ export const rotateRecoveryKey: Kind<RotateRecoveryKeyScript> = {
     ...(script.namespace === undefined ? [] : ['namespace: the seals of namespaces have no recovery key']),
   ],
   preflight: (script, run) => issuingPreflight(run, script, 'rotate-recovery-key'),
+  remoteNeeds: () => ({ usesRoster: true, operation: 'rotate-recovery-key' }),
   steps: (script, keys) => rotationSteps(planOf(script, 'rotate-recovery-key', keys)),
 };

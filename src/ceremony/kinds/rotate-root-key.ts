@@ -50,6 +50,7 @@ export const rotateRootKey: Kind<RotateRootKeyScript> = {
     }
     return [...(await issuingPreflight(run, issuing, purpose)), ...(await namespaceRotation(run))];
   },
+  remoteNeeds: () => ({ usesRoster: true, operation: 'rotate-root-key' }),
   steps(script, keys) {
     const issuing = issuingScript(script);
     if (issuing !== undefined) return rotationSteps(planOf(issuing, 'rotate-root-key', keys));

@@ -52,6 +52,9 @@ export const seal: Kind<SealScript> = {
     ];
   },
 
+  remoteNeeds: (script, seal) =>
+    seal?.type === 'shamir' && !script['without-quorum'] ? { usesRoster: true } : undefined,
+
   steps: (script): readonly Step[] => [unlessSealed(lockStep), freeingOnError(quorumStep(script)), sealStep()],
 };
 

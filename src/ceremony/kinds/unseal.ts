@@ -71,6 +71,8 @@ export const unseal: Kind<UnsealScript> = {
     ];
   },
 
+  remoteNeeds: (_script, seal) => (seal?.type === 'shamir' ? { usesRoster: true } : undefined),
+
   steps: (script): readonly Step[] => [collectStep(script)],
 };
 

@@ -15,7 +15,7 @@ export const TICKET_TTL_SECONDS = 8 * 60 * 60;
  * Returns the writes of the two policies and the role, in order.
  * @param mount the KV version 2 mount of the ceremony lock.
  */
-export function ticketRoleWrites(mount: string): readonly { path: string; data: object }[] {
+export function ticketRoleWrites(mount: string): readonly { path: string; data: Record<string, unknown> }[] {
   return [
     { path: `sys/policies/acl/${TICKET_ROLE}`, data: { policy: custodianPolicy(mount) } },
     { path: `sys/policies/acl/${REMOTE_POLICY}`, data: { policy: remotePolicy(mount) } },
@@ -23,13 +23,16 @@ export function ticketRoleWrites(mount: string): readonly { path: string; data: 
       path: `auth/token/roles/${TICKET_ROLE}`,
       data: {
         allowed_policies: [TICKET_ROLE],
+        // Either list could add policies to a ticket. A write that leaves them out keeps what an existing role has.
+        allowed_policies_glob: [],
+        allowed_entity_aliases: [],
         token_no_default_policy: true,
         // A ticket must outlive the token that issued it.
         orphan: true,
         renewable: false,
         token_type: 'service',
+        // Uses are unlimited by default. Servers do not return `token_num_uses: 0`, so it could not be read back.
         token_explicit_max_ttl: TICKET_TTL_SECONDS,
-        token_num_uses: 0,
       },
     },
   ];

@@ -212,7 +212,8 @@ export function quorumCanSign({ remote, roster }: Pick<PreflightRun, 'remote' | 
   const able = roster.shares.filter(({ ssh }) => ssh !== undefined).length;
   const ok = able >= roster.threshold;
   const finding = `${able} custodians have an SSH key in the roster, of ${roster.threshold} who must sign`;
-  const mend = 'Have more of them enroll with --ssh-key, or run it without --remote.';
+  const mend =
+    "Add each holder's fingerprint (ssh-keygen -lf) to their entry in the roster, under ssh, or run it without --remote.";
   return [{ code: FINDING, ok, finding, ...(ok ? {} : { mend }) }];
 }
 

@@ -138,6 +138,8 @@ describe(`quorate adopt on ${SERVER}`, () => {
     it('says what has been written when the changes to the cluster are refused', async () => {
       const cwd = await temporaryFolder();
       const terminal = typeQuorate(['adopt', '--cluster', 'prod'], { cwd, env });
+      await terminal.waitFor(asks('Will custodians take part'));
+      terminal.enter('n');
       await terminal.waitFor(asks('Write quorate.yaml\\?'));
       terminal.enter('y');
       await terminal.waitFor(asks('Make '));

@@ -95,6 +95,14 @@ it('keeps a cluster whose custodians can unseal with stock tools, and ends it', 
   expect(drill.status, drill.stderr).toBe(0);
   expect(await readFile(roster, 'utf8')).not.toBe(await readFile(join(directory, 'roster.yaml'), 'utf8'));
 
+  const script = join(folder, `${kept}-drill.yaml`);
+  await writeFile(script, 'ceremony: drill\ntitle: Practice\ncluster: rehearsal\n');
+  const remote = await quorate(['ceremony', 'check', script, '--live', '--remote'], {
+    cwd: directory,
+    env: environment,
+  });
+  expect([remote.status, remote.stdout]).toEqual([0, expect.stringContaining('5 of 5 custodians can get a ticket')]);
+
   // One peer is restarted by hand, as a person who practises would.
   const [peer] = peers;
   if (peer === undefined) throw new Error('there is no peer');

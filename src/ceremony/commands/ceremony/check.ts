@@ -1,7 +1,7 @@
 import { dirname, resolve } from 'node:path';
 import type { Step } from '../../kind.ts';
 import type { LoadedScript } from '../../load.ts';
-import { EXIT } from '../../../core/errors.ts';
+import { EXIT, QuorateError } from '../../../core/errors.ts';
 import { readText } from '../../../core/files/files.ts';
 import { counted, hangingLines, wrapLines } from '../../../core/layout.ts';
 import type { Paint } from '../../../cli/terminal/terminal.ts';
@@ -13,15 +13,26 @@ import { sha256 } from '../../record/line.ts';
 /** `quorate ceremony check`: every fault of a script at once, and the numbered steps that `run` will take. */
 export const command = defineCommand({
   arguments: [{ name: 'SCRIPT', description: 'the script' }],
-  options: { live: { description: 'also compare it with the real cluster; changes nothing there' } },
+  options: {
+    live: { description: 'also compare it with the real cluster; changes nothing there' },
+    remote: { description: 'with --live: also check that custodians can take part from their own machines' },
+  },
   examples: [
     { command: 'quorate ceremony check ceremonies/init.yaml', text: 'the script and the keys that it names' },
     {
       command: 'quorate ceremony check ceremonies/init.yaml --live',
       text: 'and the cluster; do this before people are gathered',
     },
+    {
+      command: 'quorate ceremony check drill.yaml --live --remote',
+      text: 'and whether remote custodians can sign and get tickets',
+    },
   ],
   async run(context, values, [file = '']) {
+    const isRemote = values.remote === true;
+    if (isRemote && values.live !== true) {
+      throw new QuorateError('usage', '--remote checks the cluster, so it needs --live', { hint: 'Add --live.' });
+    }
     const path = resolve(context.cwd, file);
     const [{ loadScript, scriptKeys }, tools, policy, { digestWords }] = await Promise.all([
       import('../../load.ts'),
@@ -35,7 +46,7 @@ export const command = defineCommand({
     const all: Finding[] = [...findings];
     if (values.live === true) {
       const { livePreflight } = await import('./preflight.ts');
-      all.push(...(await livePreflight(context, loaded, dirname(path), keys)));
+      all.push(...(await livePreflight(context, loaded, dirname(path), keys, { isRemote })));
     }
     const steps = kind.steps(script, keys);
     const failed = all.filter(({ ok }) => !ok).length;

@@ -181,6 +181,7 @@ async function ceremonySetting(
     quorate: await quorateBuild(),
     accepted: acceptedFindings(values),
     people: createRoom(context, programs, { sources, ...defined({ roster: place.roster, reset: values.reset }) }),
+    confirm: context.prompts.interactive ? (question) => context.prompts.confirm(question) : undefined,
     onStep: (number, step, steps) => {
       output.say();
       const [first = '', ...rest] = wrapLines(step.title, 80, '     ');

@@ -1,15 +1,22 @@
 import { resolve } from 'node:path';
 import { defineCommand } from '../../../cli/command.ts';
 
+/** A root-token script that sets up tickets on an existing cluster. */
+const TICKET_SETUP = 'remote-custodians';
+
 /** `quorate ceremony new KIND`: the shipped script of a kind, to edit. */
 export const command = defineCommand({
-  arguments: [{ name: 'KIND', description: 'a kind that `quorate ceremony list` names' }],
+  arguments: [{ name: 'KIND', description: 'a kind that `quorate ceremony list` names, or remote-custodians' }],
   options: {
     output: { value: 'FILE', short: 'o', description: 'write it here (default: KIND.yaml); nothing is overwritten' },
   },
   examples: [
     { command: 'quorate ceremony new init', text: 'writes init.yaml, commented, to edit and review' },
     { command: 'quorate ceremony new unseal -o ceremonies/unseal.yaml', text: 'into another file' },
+    {
+      command: 'quorate ceremony new remote-custodians',
+      text: 'a root token plan that sets up tickets on an existing cluster',
+    },
   ],
   async run(context, values, [kind = '']) {
     const [{ loadKind }, { readTemplate }, { writeExclusive }] = await Promise.all([
@@ -17,7 +24,7 @@ export const command = defineCommand({
       import('../../../core/files/templates.ts'),
       import('../../../core/files/files.ts'),
     ]);
-    await loadKind(kind);
+    if (kind !== TICKET_SETUP) await loadKind(kind);
     const { text } = await readTemplate(kind);
     const file = resolve(context.cwd, values.output ?? `${kind}.yaml`);
     await writeExclusive(file, text);

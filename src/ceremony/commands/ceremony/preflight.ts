@@ -1,5 +1,6 @@
 import type { ScriptKeys } from '../../keys.ts';
-import type { LoadedScript } from '../../load.ts';
+import type { PreflightRun } from '../../kind.ts';
+import { type LoadedScript, withKnownKeys } from '../../load.ts';
 import type { Context } from '../../../cli/context.ts';
 import { ceremonyTools } from '../ceremony-setting.ts';
 import { temporaryServersOf } from './temporary-servers.ts';
@@ -12,6 +13,7 @@ export async function livePreflight(
   { kind, script }: LoadedScript,
   scriptFolder: string,
   keys: ScriptKeys,
+  { isRemote = false } = {},
 ): Promise<readonly Finding[]> {
   const cluster = await context.cluster({ cluster: script.cluster });
   const held = context.heldLogin(cluster);
@@ -24,19 +26,21 @@ export async function livePreflight(
   const place = await ceremonyPlace(context, cluster, script.namespace, held.login);
   try {
     const walletNode = walletNodeOpener(context, {});
-    return await kind.preflight(
-      script,
-      {
-        ...place,
-        policy,
-        tools,
-        scriptFolder,
-        walletNode,
-        temporaryServers: temporaryServersOf(context),
-        signal: context.signal,
-      },
-      keys,
-    );
+    const run: PreflightRun = {
+      ...place,
+      policy,
+      tools,
+      scriptFolder,
+      walletNode,
+      temporaryServers: temporaryServersOf(context),
+      signal: context.signal,
+      ...(isRemote ? { remote: true } : {}),
+    };
+    const known = withKnownKeys(script, place.roster);
+    const findings = await kind.preflight(known, run, keys);
+    if (!isRemote) return findings;
+    const { checkRemote, warnOfTickets } = await import('../../remote/preflight.ts');
+    return [...findings, ...warnOfTickets(await checkRemote(run, { kind, script: known, findings }))];
   } finally {
     await endLogin(context, held);
   }

@@ -2,9 +2,11 @@ import { QuorateError } from '../../../core/errors.ts';
 import { applyWrites } from '../../first-writes.ts';
 import type { Run, Step } from '../../kind.ts';
 import { askAuditHashes, recordAuditHashes } from '../../record/audit/hashes.ts';
+import { REMOTE_POLICY, TICKET_ROLE } from '../../remote/ticket-role.ts';
 import { countRootTokens, proveWayBack, revokeAndProve, wayBackProved } from '../../way-back.ts';
 import type { CeremonyLogin } from './login.ts';
 import { type KnownPassword, loginAs, makeLogin } from './login-session.ts';
+import { listTicketWrites, withRemotePolicy } from './remote.ts';
 import type { RootAccess } from './root-access.ts';
 import type { InitScript } from './script.ts';
 import { checksOf } from '../../record/events.ts';
@@ -15,16 +17,19 @@ const ROOT_TOKENS = 'root-tokens';
 export function writesStep(script: InitScript, root: RootAccess, known: KnownPassword): Step {
   const count = script['first-writes'].length;
   const login = script['ceremony-login'];
+  const ticketWrites = listTicketWrites(script);
+  const tickets =
+    ticketWrites.length === 0 ? '' : `, the ticket role and policy ${TICKET_ROLE}, the policy ${REMOTE_POLICY}`;
   return {
     id: 'writes',
-    title: `${count} reviewed writes${login === undefined ? '' : `, and the ceremony login (${login.method})`}`,
+    title: `${count} reviewed writes${tickets}${login === undefined ? '' : `, and the ceremony login (${login.method})`}`,
     who: 'administrator',
     // Each write is compared with the server before it is made, so that doing this step again is safe.
     done: (run) => root.finished(run),
     async run(run) {
       const session = await root.session(run);
-      await applyWrites(run, session, script['first-writes']);
-      if (login !== undefined) await makeLogin(run, session, login, known);
+      await applyWrites(run, session, [...script['first-writes'], ...ticketWrites]);
+      if (login !== undefined) await makeLogin(run, session, withRemotePolicy(script, login), known);
     },
   };
 }

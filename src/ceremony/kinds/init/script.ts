@@ -13,6 +13,8 @@ export const initScript = v.strictObject({
   'root-token': v.optional(v.strictObject({ pgp: pgpKey })),
   'first-writes': v.optional(v.array(write), []),
   'ceremony-login': v.optional(ceremonyLogin),
+  /** Adds the token role that issues tickets to remote custodians, and lets the ceremony login use it. */
+  'remote-custodians': v.optional(v.boolean()),
   /** For a lab: no keys; the shares and the root token lie in clear in files of mode 0600. */
   'insecure-plain-shares': v.optional(v.boolean(), false),
   'audit': v.optional(v.picklist(['required', 'none']), 'required'),

@@ -1,0 +1,21 @@
+import type { Context } from '../../cli/context.ts';
+
+/** The option of `init` and `adopt` that sets up tickets. */
+export const remoteCustodiansOption = {
+  'remote-custodians': {
+    value: 'ANSWER',
+    choices: ['yes', 'no'],
+    description: 'set up tickets for custodians who take part from their own machines (default: asked at a terminal)',
+  },
+} as const;
+
+/** Returns the option's answer, else the answer at the terminal; undefined if there is neither. */
+export async function askRemoteCustodians(
+  { prompts }: Pick<Context, 'prompts'>,
+  option: string | undefined,
+  mayAsk: boolean,
+): Promise<boolean | undefined> {
+  if (option !== undefined) return option === 'yes';
+  if (!mayAsk || !prompts.interactive) return undefined;
+  return prompts.confirm('Will custodians take part in ceremonies from their own machines?');
+}

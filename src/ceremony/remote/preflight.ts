@@ -1,0 +1,191 @@
+import { sameField } from '../../core/documents/difference.ts';
+import { assertFault } from '../../core/errors.ts';
+import type { Purpose } from '../../vault/flavour.ts';
+import type { Peer, Session } from '../../vault/peer.ts';
+import { refusal } from '../../vault/refusal.ts';
+import { payloadOf } from '../../vault/responses.ts';
+import type { PolicyRule } from '../../vault/setup/resource.ts';
+import { isOpenToAnybody } from '../../vault/unauthenticated.ts';
+import { failed, type Finding, notice, passed } from '../findings.ts';
+import type { Kind, PreflightRun } from '../kind.ts';
+import { withLogin } from '../leadership.ts';
+import { custodiansOf } from '../load.ts';
+import { LOCK_PLACE } from '../lock.ts';
+import type { People } from '../people.ts';
+import { missingRules } from '../rights.ts';
+import { allCanSign, quorumCanSign } from '../rotation/preflight.ts';
+import type { CommonScript, Custodian } from '../script.ts';
+import { surveyCluster } from '../survey.ts';
+import { findTicketKeys } from './ticket-keys.ts';
+import { REMOTE_POLICY, TICKET_ROLE, ticketRoleWrites } from './ticket-role.ts';
+
+/** Checks, before a ceremony changes anything, that remote custodians can sign receipts and authenticate to the servers. */
+
+const SSH_KEYS = 'ssh-keys';
+export const TICKETS = 'tickets';
+
+const ADD_ROLE =
+  'To set up tickets, run `quorate adopt --remote-custodians yes` as an administrator, or the root token ceremony that ' +
+  '`quorate ceremony new remote-custodians` writes.';
+const ADD_KEYS =
+  "Put their OpenPGP public keys into keys/ beside quorate.yaml. The roster must have each key's fingerprint, under pgp.";
+const BY_HAND = 'Each custodian needs a login, or a ticket from `quorate custodian ticket`.';
+
+interface TicketProblem {
+  readonly problem: string;
+  readonly fix: string;
+}
+
+interface RemoteCheck {
+  readonly kind: Kind;
+  readonly script: CommonScript;
+  /** The findings of the kind's own preflight. */
+  readonly findings: readonly Finding[];
+}
+
+/**
+ * Returns the findings that `--remote` adds. Changes nothing. If tickets cannot be issued, the finding with the code
+ * `tickets` fails; the caller passes it to `warnOfTickets` or `askAboutTickets`, because custodians may have logins.
+ */
+export async function checkRemote(
+  run: PreflightRun,
+  { kind, script, findings }: RemoteCheck,
+): Promise<readonly Finding[]> {
+  if (kind.remoteNeeds === undefined) return [];
+  const surveys = await surveyCluster(run);
+  const needs = kind.remoteNeeds(script, surveys.find(({ seal }) => seal !== undefined)?.seal, run.cluster);
+  if (needs === undefined) return [];
+  const custodians = custodiansOf(script);
+  const signing = findings.some(({ code }) => code === SSH_KEYS)
+    ? []
+    : [
+        ...(needs.usesRoster ? checkHolders(run, findings) : []),
+        ...(custodians.length > 0 ? allCanSign(run, custodians) : []),
+      ];
+  if (run.cluster.namespace !== undefined) {
+    const problem = 'a namespace accepts shares only with a token, and automatic tickets do not cover namespaces';
+    return [...signing, failed(TICKETS, problem, BY_HAND)];
+  }
+  if (needs.operation === undefined) return signing;
+  const active = surveys.find(({ state }) => state === 'active')?.peer;
+  // A second attempt with a login that was refused could lock its user out.
+  if (active === undefined || hasFailed(findings, 'login')) {
+    return [...signing, notice(TICKETS, 'Tickets were not checked: that needs an active node and a working login.')];
+  }
+  return [...signing, await checkTickets(run, active, needs.operation, custodians)];
+}
+
+const hasFailed = (findings: readonly Finding[], code: string): boolean =>
+  findings.some((one) => one.code === code && !one.ok);
+
+function checkHolders(run: PreflightRun, findings: readonly Finding[]): readonly Finding[] {
+  if (hasFailed(findings, 'roster')) return [];
+  const fix = 'Name the roster in quorate.yaml, with the SSH keys of its holders.';
+  const found =
+    run.roster === undefined
+      ? [failed(SSH_KEYS, 'receipts cannot be verified without a roster', fix)]
+      : quorumCanSign(run);
+  // An invitation that no holder can answer fails with this code too.
+  const isOnlyCause =
+    findings.every(({ ok }) => ok) && run.roster?.shares.some(({ ssh }) => ssh !== undefined) !== true;
+  return isOnlyCause ? found.map((one) => ({ ...one, error: 'roster-invalid' })) : found;
+}
+
+async function checkTickets(
+  run: PreflightRun,
+  active: Peer,
+  operation: Purpose,
+  custodians: readonly Custodian[],
+): Promise<Finding> {
+  let role: TicketProblem | undefined;
+  try {
+    if (await isOpenToAnybody(active, operation, run.signal)) {
+      return passed(TICKETS, 'custodians need no token: the server accepts their shares without one');
+    }
+    role = await withLogin(run, active, (session) => findTicketRoleProblem(session, run.signal));
+  } catch (error) {
+    assertFault(error);
+    role = { problem: `the ticket role could not be checked: ${error.message}`, fix: ADD_ROLE };
+  }
+  const keys = await findTicketKeys(run, custodians);
+  const { shares = [], threshold = 1 } = run.roster ?? {};
+  const names = new Set([...shares.map(({ holder }) => holder), ...custodians.map(({ name }) => name)]);
+  const without = [...names].filter((name) => !keys.has(name));
+  const missing = without.length === 0 ? '' : `; no OpenPGP key was found for ${without.join(', ')}`;
+  // Holders without an SSH key do not count, but a lack of SSH keys alone is another finding.
+  const signers = shares.filter(({ ssh }) => ssh !== undefined);
+  const candidates = signers.length >= threshold ? signers : shares;
+  const able = candidates.filter(({ holder }) => keys.has(holder)).length;
+  const keyProblem = {
+    problem: `${able} of the ${threshold} required holders can get a ticket${missing}`,
+    fix: ADD_KEYS,
+  };
+  const problems = [...(role === undefined ? [] : [role]), ...(able < threshold ? [keyProblem] : [])];
+  if (problems.length === 0)
+    return passed(TICKETS, `${keys.size} of ${names.size} custodians can get a ticket${missing}`);
+  return failed(TICKETS, problems.map(({ problem }) => problem).join('; '), problems.map(({ fix }) => fix).join(' '));
+}
+
+/**
+ * Checks that the ticket role and its policy are as quorate writes them, and that the session's token may use them.
+ * @returns undefined if tickets can be issued.
+ * @throws QuorateError `denied`, `server-error`, or as a request does.
+ */
+export async function findTicketRoleProblem(login: Session, signal: AbortSignal): Promise<TicketProblem | undefined> {
+  const session = login.inNamespace('');
+  const { mount } = LOCK_PLACE;
+  const rules: readonly PolicyRule[] = [
+    [`auth/token/create/${TICKET_ROLE}`, 'update'],
+    [`auth/token/roles/${TICKET_ROLE}`, 'read'],
+    [`${mount}/data/remote/ceremony/invitation`, 'create', 'read', 'update'],
+    [`${mount}/metadata/remote/ceremony/receipts/`, 'list', 'read', 'delete'],
+  ];
+  const isAllowed = (await missingRules(session, rules, { reading: false, signal })).length === 0;
+  // The login's capabilities are checked instead of its policy, which may have any name.
+  for (const { path, data } of ticketRoleWrites(mount).filter((one) => one.path.endsWith(`/${TICKET_ROLE}`))) {
+    const reply = await session.request('GET', path, undefined, { signal });
+    if (reply.status === 404) return { problem: `the cluster has no ${path}`, fix: ADD_ROLE };
+    if (reply.status === 403 && !isAllowed) break;
+    if (reply.status !== 200) throw refusal(session.peer.name, `GET ${path}`, reply);
+    const different = listDifferences(data, payloadOf(reply)).join(', ');
+    if (different !== '') return { problem: `${path} differs from quorate's in ${different}`, fix: ADD_ROLE };
+  }
+  return isAllowed ? undefined : { problem: `the login lacks the policy ${REMOTE_POLICY}`, fix: ADD_ROLE };
+}
+
+function listDifferences(wanted: object, found: Readonly<Record<string, unknown>>): readonly string[] {
+  return Object.entries(wanted).flatMap(([key, value]) => {
+    // An empty list is read back as null.
+    const isSame = sameField(key, value, { ...found, [key]: found[key] ?? [] });
+    return isSame ? [] : [key];
+  });
+}
+
+const isTicketProblem = ({ code, ok }: Finding): boolean => code === TICKETS && !ok;
+
+const explain = ({ finding, mend = '' }: Finding): readonly string[] => [
+  `Remote custodians get no tickets automatically: ${finding}.`,
+  mend,
+];
+
+/** Turns a failed ticket finding into warnings, for a run without a terminal. */
+export function warnOfTickets(findings: readonly Finding[]): readonly Finding[] {
+  const unchecked = 'Not checked whether the custodians have logins, or will get tickets by hand.';
+  return findings.flatMap((one) =>
+    isTicketProblem(one) ? [...explain(one), unchecked].map((line) => notice(TICKETS, line)) : [one],
+  );
+}
+
+/** Lets a failed ticket finding pass if the administrator confirms that the custodians authenticate in another way. */
+export async function askAboutTickets(
+  findings: readonly Finding[],
+  people: Pick<People, 'say'>,
+  confirm: (question: string) => Promise<boolean>,
+): Promise<readonly Finding[]> {
+  const problem = findings.find(isTicketProblem);
+  if (problem === undefined) return findings;
+  for (const line of explain(problem)) people.say(line);
+  if (!(await confirm('Do they have logins, or will you issue their tickets by hand?'))) return findings;
+  const confirmed = `the administrator confirmed that custodians have logins or get tickets by hand (${problem.finding})`;
+  return findings.map((one) => (one === problem ? passed(TICKETS, confirmed) : one));
+}
