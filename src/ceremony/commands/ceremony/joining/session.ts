@@ -37,10 +37,12 @@ const TRANSIENT = new Set<string>([
 ]);
 const NOT_NEEDED = 'Your share is no longer needed for this step. It was not sent.';
 
+type TurnState = 'new' | 'agreed' | 'declined' | 'done';
+
 /** The invitation that is being answered. */
 interface Turn {
   readonly invitation: SignedInvitation;
-  state: 'new' | 'agreed' | 'declined' | 'done';
+  state: TurnState;
   retryAt?: number;
   lastError?: string;
 }
@@ -100,8 +102,7 @@ export class JoinSession {
   }
 
   async #advanceTurn(invitation: SignedInvitation): Promise<void> {
-    const { context, participant } = this.#setting;
-    const { inbox } = this.#channels;
+    const { context } = this.#setting;
     if (this.#turn?.invitation !== invitation) {
       this.#turn = { invitation, state: 'new' };
       const { number, title } = invitation.step;
@@ -109,34 +110,30 @@ export class JoinSession {
       for (const line of hangingLines(`Step ${number}: `, title)) context.output.say(context.output.paint.strong(line));
     }
     const turn = this.#turn;
-    if (turn.state === 'new') {
-      if (inbox.hasReceived(invitation, participant.name))
-        return this.#close(turn, 'The administrator has your receipt.');
-      if (!concerns(invitation, participant.name)) return this.#close(turn, 'This step needs nothing from you.');
-      await this.#seekConsent(turn);
-    }
-    if (turn.state === 'agreed' && Date.now() >= (turn.retryAt ?? 0)) await this.#answer(turn);
+    if (turn.state === 'new') turn.state = await this.#seekConsent(invitation);
+    if (turn.state === 'agreed' && Date.now() >= (turn.retryAt ?? 0)) turn.state = await this.#answer(turn);
   }
 
-  async #seekConsent(turn: Turn): Promise<void> {
+  async #seekConsent(invitation: SignedInvitation): Promise<TurnState> {
     const { context, participant } = this.#setting;
-    const { invitation } = turn;
+    const { inbox } = this.#channels;
+    if (inbox.hasReceived(invitation, participant.name)) return this.#skip('The administrator has your receipt.');
+    if (!concerns(invitation, participant.name)) return this.#skip('This step needs nothing from you.');
     const { kind } = await (await openJournal(context, participant, invitation, 'home')).read();
     // With an answer in the journal only the receipt is sent again, and no share.
     const decision = kind === 'done' || kind === 'answered' ? 'yes' : await this.#consent.ask(invitation);
     if (decision === 'no') {
-      turn.state = 'declined';
       this.#say('Your share was not sent. Type "again" to be asked again, or "stop" to leave.');
-      return;
+      return 'declined';
     }
-    if (decision === 'withdrawn') return this.#close(turn, NOT_NEEDED);
-    await this.#openMailbox(invitation, 'now');
+    if (decision === 'withdrawn') return this.#skip(NOT_NEEDED);
+    await this.#openMailbox(invitation, kind === 'done' ? 'if needed' : 'now');
     await this.#channels.poll();
-    if (this.#channels.inbox.isOpen(invitation)) turn.state = 'agreed';
-    else this.#close(turn, kind === 'nothing' ? NOT_NEEDED : 'You have answered this step before.');
+    if (inbox.isOpen(invitation)) return 'agreed';
+    return this.#skip(kind === 'nothing' ? NOT_NEEDED : 'You have answered this step before.');
   }
 
-  async #answer(turn: Turn): Promise<void> {
+  async #answer(turn: Turn): Promise<TurnState> {
     const { context, participant } = this.#setting;
     const { invitation } = turn;
     const journal = await openJournal(context, participant, invitation, 'home');
@@ -144,24 +141,26 @@ export class JoinSession {
       const receipt = await answerInvitation(this.#setting, invitation, {
         journal,
         readShare: (request) => this.#shares.read(request),
-        onNewShare: () => Promise.resolve(this.#say('Your new share is stored, still encrypted to you.')),
       });
-      turn.state = 'done';
-      for (const line of answerLines(receipt.body)) this.#say(line);
+      if (receipt.body.give === 'proof')
+        this.#say('You can read your new share. It is stored, still encrypted to you.');
+      else for (const line of answerLines(receipt.body)) this.#say(line);
       await this.#delivery.start(invitation, journal.file, receipt.line);
+      return 'done';
     } catch (error) {
       assertFault(error);
-      if (error instanceof VoidInvitation) return this.#close(turn, NOT_NEEDED);
+      if (error instanceof VoidInvitation) return this.#skip(NOT_NEEDED);
       if (!TRANSIENT.has(error.code)) throw error;
       turn.retryAt = Date.now() + RETRY_DELAY_MS;
       if (turn.lastError !== error.code) this.#say(`${error.message}. Trying again; type "stop" to leave.`);
       turn.lastError = error.code;
+      return 'agreed';
     }
   }
 
-  #close(turn: Turn, message: string): void {
-    turn.state = 'done';
-    this.#say(message);
+  #skip(reason: string): TurnState {
+    this.#say(reason);
+    return 'done';
   }
 
   /** Decrypting the ticket may cost a passphrase, so with a shared folder it waits until a share is given anyway. */

@@ -35,7 +35,7 @@ interface StepOptions {
   /** Returns the custodian's share, checked against the roster. */
   readonly readShare: (request: WantedShare) => Promise<Share>;
   /** Called with a new share, still encrypted, before the proof is signed. */
-  readonly onNewShare: (message: Uint8Array) => Promise<void>;
+  readonly onNewShare?: (message: Uint8Array) => Promise<void>;
 }
 
 export interface SignedReceipt {
@@ -120,6 +120,6 @@ async function proveShare(
   const entry = { cluster: joining.cluster.name, holder, ceremony, x: body.x, fingerprint };
   // Invitations of earlier versions name no generation. Their join is for one step, which keeps a copy.
   if (generation !== undefined) await saveShare(home, { ...entry, generation }, message);
-  await onNewShare(message);
+  await onNewShare?.(message);
   return body;
 }
