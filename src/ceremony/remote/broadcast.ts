@@ -78,7 +78,7 @@ export class Broadcast {
 
   /** Announces the end, gives the custodians time to read it while their tickets work, and empties the mailbox. */
   async close(state: 'complete' | 'stopped', roster?: Roster): Promise<void> {
-    await this.report({ state, received: [], refused: [] }, roster);
+    await this.report({ state, received: [], turns: [], refused: [] }, roster);
     const key = this.#invitation?.session?.key;
     if (key === undefined || !this.isInMailbox) return;
     const start = Date.now();

@@ -5,7 +5,7 @@ import type { SessionTickets } from './session-tickets.ts';
 import type { Status } from './status.ts';
 
 /** The state of the latest invitation, as the custodians are told it. */
-export type Progress = Pick<Status, 'state' | 'received' | 'refused'>;
+export type Progress = Pick<Status, 'state' | 'received' | 'turns' | 'refused'>;
 
 /**
  * The way to custodians who take part from their own machines, as a ceremony sees it: invitations go out, receipts

@@ -8,6 +8,7 @@ import { createInvitation, noteTickets } from './inviting.ts';
 import { keepLate, keepReceipt, keptReceipts } from './keeping.ts';
 import { answerLines, mayCount, parseReceipt, type ReceiptBody, receiptLineDigest } from './receipt.ts';
 import type { Task } from './task.ts';
+import { isTurnRequest, Turns } from './turns.ts';
 
 const POLL = 1000;
 /** A receipt travels slower than a share: only after this is it called missing. */
@@ -63,7 +64,7 @@ interface Gathered {
 export async function gather(run: Run, remote: RemoteCustodians, gathering: Gathering): Promise<Gathered> {
   const signers = gathering.signers ?? signersOf(gathering.set);
   const invitation = await createInvitation(run, remote, gathering, signers);
-  const receipts: Receipts = { held: await heldBefore(run, invitation), refused: [] };
+  const receipts: Receipts = { held: await heldBefore(run, invitation), refused: [], turns: new Turns(invitation, signers.map(({ holder }) => holder)) };
   await remote.invite(invitation, describeProgress('collecting', receipts));
   try {
     return await collectReceipts(run, remote, invitation, { ...gathering, signers }, receipts);
@@ -76,10 +77,12 @@ export async function gather(run: Run, remote: RemoteCustodians, gathering: Gath
 interface Receipts {
   readonly held: ReceiptBody[];
   readonly refused: Progress['refused'];
+  readonly turns: Turns;
 }
 
-function describeProgress(state: Progress['state'], { held, refused }: Receipts): Progress {
-  return { state, received: held.map(({ custodian }) => custodian), refused: refused.slice(-MAX_REPORTED_REFUSALS) };
+function describeProgress(state: Progress['state'], { held, refused, turns }: Receipts): Progress {
+  const received = held.map(({ custodian }) => custodian);
+  return { state, received, turns: turns.granted, refused: refused.slice(-MAX_REPORTED_REFUSALS) };
 }
 
 async function collectReceipts(
@@ -89,7 +92,7 @@ async function collectReceipts(
   gathering: Gathering & { readonly signers: readonly Signer[] },
   receipts: Receipts,
 ): Promise<Gathered> {
-  const { held } = receipts;
+  const { held, turns } = receipts;
   let [top, said, movedAt, overAt] = [0, 0, Date.now(), 0];
   let fellAt: number | undefined;
   for (;;) {
@@ -115,11 +118,17 @@ async function collectReceipts(
       said = counted;
       tellMissing(run, { counted, needed, missing, peers, over });
     }
+    const answered = held.map(({ custodian }) => custodian);
+    if (!over && turns.grant(answered, needed - given)) await remote.report(describeProgress('collecting', receipts));
     const text = over && Date.now() - overAt > LOST_AFTER ? null : await remote.next(POLL);
     if (text === undefined) continue;
     if (text === null) {
       if (!over) return { kind: 'nobody', receipts: held };
       return missing > 0 ? await giveUp(run, held, missing) : { kind: 'over', receipts: held };
+    }
+    if (isTurnRequest(text)) {
+      turns.request(text);
+      continue;
     }
     await take(run, remote, invitation, gathering, receipts, text);
     await remote.report(describeProgress('collecting', receipts));

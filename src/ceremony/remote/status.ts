@@ -17,6 +17,8 @@ const statusSchema = v.strictObject({
   state: v.picklist(['collecting', 'working', 'complete', 'stopped']),
   /** The custodians whose receipts count for that invitation. */
   received: v.array(personName),
+  /** The custodians who may send their share now. */
+  turns: v.array(personName),
   /** Receipts that were refused, by the digest of their line. */
   refused: v.array(v.strictObject({ digest: v.string(), code: v.pipe(v.string(), v.regex(/^[a-z-]{1,40}$/)) })),
   /** The roster that a complete ceremony has put into effect. */

@@ -67,7 +67,18 @@ export async function unsealRemotely(
     }
     stopped = kind === 'nobody';
   }
-  return (await survey()).filter((one) => !isOpen(one)).map((one) => leftOf(one, wants, opening));
+  const surveys = await survey();
+  await reportSurplusShares(run, surveys);
+  return surveys.filter((one) => !isOpen(one)).map((one) => leftOf(one, wants, opening));
+}
+
+/** A share that reaches a peer while it joins stays in its memory, and an unsealed peer refuses a reset. */
+async function reportSurplusShares(run: Run, surveys: readonly PeerSurvey[]): Promise<void> {
+  for (const { peer } of surveys.filter((one) => isOpen(one) && (one.seal?.progress ?? 0) > 0)) {
+    const text = `${peer.name} is unsealed and still holds a share that came too late: restart it to clear the share`;
+    await run.record({ event: 'note', text });
+    run.people.say(`  ${text}`);
+  }
 }
 
 /** That of an invitation from before an interruption, where the servers still count all the shares in its receipts. */

@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs';
-import { mkdtemp, rename, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, rename, rm, unlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Context } from '../../../cli/context.ts';
@@ -15,6 +15,7 @@ import { type Receipt, RECEIPT_NAMESPACE, receiptLineDigest } from '../../remote
 import { createSessionKey } from '../../remote/session-key.ts';
 import type { SessionTickets } from '../../remote/session-tickets.ts';
 import { listSharedFiles, readSharedFile } from '../../remote/shared-folder.ts';
+import { isTurnRequest, TURN_REQUEST_ENDING } from '../../remote/turns.ts';
 import { ROSTER_FILE } from '../../roster/keep.ts';
 import { loadRoster } from '../../roster/roster.ts';
 import { endTicketsOf, revokeEnclosedTickets } from './tickets-end.ts';
@@ -130,10 +131,10 @@ export class Exchange implements RemoteCustodians {
 
   /** A receipt that was read is set aside, so that neither this session nor another ceremony meets it again. */
   async #nextFile(): Promise<string | undefined> {
-    for (const path of await listSharedFiles(this.#options.folder, '.receipt')) {
+    for (const path of await listSharedFiles(this.#options.folder, '.receipt', TURN_REQUEST_ENDING)) {
       const text = this.#readFiles.has(path) ? undefined : await readSharedFile(path);
       if (text === undefined) continue;
-      await rename(path, `${path}.taken`).catch(() => this.#readFiles.add(path));
+      await (isTurnRequest(text) ? unlink(path) : rename(path, `${path}.taken`)).catch(() => this.#readFiles.add(path));
       if (this.#isFirstChannel(text, 'folder')) return text;
     }
     return undefined;

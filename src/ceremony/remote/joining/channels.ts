@@ -37,15 +37,15 @@ export class Channels {
     for (const line of (await this.mailbox?.readPublished()) ?? []) this.inbox.add(line);
   }
 
-  /** Sends a receipt by every channel. @returns whether a channel took it. */
+  /** Sends a receipt or a request for a turn by every channel. @returns whether a channel took it. */
   async send(invitation: SignedInvitation, file: string, line: string): Promise<boolean> {
     const isInFolder = this.sharesFolder(invitation) && (await this.#write(basename(file), line));
     const isInMailbox = (await this.mailbox?.submit(line)) === true;
     return isInFolder || isInMailbox;
   }
 
-  /** Removes the receipts that the administrator has not set aside, which the next ceremony would have to refuse. */
-  async removeUnreadReceipts(): Promise<void> {
+  /** Removes the files that the administrator has not set aside, which the next ceremony would have to refuse. */
+  async removeUnreadFiles(): Promise<void> {
     for (const path of this.#written) await unlink(path).catch(() => undefined);
   }
 

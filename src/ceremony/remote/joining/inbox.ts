@@ -63,6 +63,11 @@ export class Inbox {
     return status?.invitation === invitation.session.sequence && status.received.includes(custodian);
   }
 
+  hasTurn(invitation: SignedInvitation, custodian: string): boolean {
+    const status = this.status(invitation);
+    return status?.invitation === invitation.session.sequence && status.turns.includes(custodian);
+  }
+
   /** Returns an invitation of the session that has resumed the same ceremony, if there is one. */
   successor(invitation: SignedInvitation): SignedInvitation | undefined {
     const { ceremony, session } = invitation;

@@ -1,9 +1,14 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { QuorateError } from '../../../../core/errors.ts';
 import { shownPath, wrapLines } from '../../../../core/layout.ts';
 import type { Channels } from '../../../remote/joining/channels.ts';
 import type { SignedInvitation } from '../../../remote/joining/inbox.ts';
 import { receiptLineDigest } from '../../../remote/receipt.ts';
+import { VoidInvitation } from '../../../remote/joining/surroundings.ts';
+import { MAX_TURN_WAIT_MS, TURN_REQUEST_ENDING, turnRequestLine } from '../../../remote/turns.ts';
 import type { JoinSetting } from './step.ts';
 
+const POLL_INTERVAL_MS = 400;
 /** After this long without a confirmation the custodian is asked to hand over the receipt. */
 const CONFIRMATION_TIMEOUT_MS = 20_000;
 
@@ -17,7 +22,7 @@ interface Outgoing {
   isHandedOver: boolean;
 }
 
-/** Sends the latest receipt, and tells the custodian whether it has arrived. A sent receipt is not a received one. */
+/** Sends the custodian's messages, and reports whether a receipt has arrived. A sent receipt is not a received one. */
 export class Delivery {
   readonly #setting: JoinSetting;
   readonly #channels: Channels;
@@ -26,6 +31,24 @@ export class Delivery {
   constructor(setting: JoinSetting, channels: Channels) {
     this.#setting = setting;
     this.#channels = channels;
+  }
+
+  /** Returns at once if no channel reaches the administrator. @throws VoidInvitation if others have given enough shares. */
+  async waitForTurn(invitation: SignedInvitation): Promise<void> {
+    const { context, participant } = this.#setting;
+    const { inbox } = this.#channels;
+    const line = turnRequestLine(invitation, participant.name);
+    if (!(await this.#channels.send(invitation, `${line.slice(-16)}${TURN_REQUEST_ENDING}`, line))) return;
+    const deadline = Date.now() + MAX_TURN_WAIT_MS;
+    await context.output.progress('  waiting for your turn', async () => {
+      while (inbox.isOpen(invitation) && !inbox.hasTurn(invitation, participant.name) && Date.now() < deadline) {
+        await sleep(POLL_INTERVAL_MS, undefined, { signal: context.signal }).catch(() => {
+          throw new QuorateError('cancelled', 'cancelled; the share was not sent');
+        });
+        await this.#channels.poll();
+      }
+    });
+    if (!inbox.isOpen(invitation)) throw new VoidInvitation('other custodians have given enough shares');
   }
 
   async start(invitation: SignedInvitation, file: string, line: string): Promise<void> {

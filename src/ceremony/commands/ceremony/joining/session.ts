@@ -37,12 +37,12 @@ const TRANSIENT = new Set<string>([
 ]);
 const NOT_NEEDED = 'Your share is no longer needed for this step. It was not sent.';
 
-type TurnState = 'new' | 'agreed' | 'declined' | 'done';
+type AnswerState = 'new' | 'agreed' | 'declined' | 'done';
 
 /** The invitation that is being answered. */
-interface Turn {
+interface Answer {
   readonly invitation: SignedInvitation;
-  state: TurnState;
+  state: AnswerState;
   retryAt?: number;
   lastError?: string;
 }
@@ -64,7 +64,7 @@ export class JoinSession {
   readonly #consent: Consent;
   readonly #shares: OwnShares;
   readonly #delivery: Delivery;
-  #turn: Turn | undefined;
+  #current: Answer | undefined;
   /** The invitation whose ticket opens the mailbox. */
   #ticketOf: SignedInvitation | undefined;
   #deniedSince: number | undefined;
@@ -91,7 +91,7 @@ export class JoinSession {
         const status = inbox.status(this.#first);
         if (status !== undefined && isFinal(status)) return await this.#finish(status);
         const invitation = inbox.latest(this.#first);
-        if (inbox.isOpen(invitation)) await this.#advanceTurn(invitation);
+        if (inbox.isOpen(invitation)) await this.#advance(invitation);
         await this.#openMailbox(invitation, 'if needed');
         this.#noticeDeniedTicket();
         if ((await this.#readInput()) === 'stop') return this.#leave();
@@ -101,20 +101,20 @@ export class JoinSession {
     }
   }
 
-  async #advanceTurn(invitation: SignedInvitation): Promise<void> {
+  async #advance(invitation: SignedInvitation): Promise<void> {
     const { context } = this.#setting;
-    if (this.#turn?.invitation !== invitation) {
-      this.#turn = { invitation, state: 'new' };
+    if (this.#current?.invitation !== invitation) {
+      this.#current = { invitation, state: 'new' };
       const { number, title } = invitation.step;
       context.output.say();
       for (const line of hangingLines(`Step ${number}: `, title)) context.output.say(context.output.paint.strong(line));
     }
-    const turn = this.#turn;
-    if (turn.state === 'new') turn.state = await this.#seekConsent(invitation);
-    if (turn.state === 'agreed' && Date.now() >= (turn.retryAt ?? 0)) turn.state = await this.#answer(turn);
+    const answer = this.#current;
+    if (answer.state === 'new') answer.state = await this.#seekConsent(invitation);
+    if (answer.state === 'agreed' && Date.now() >= (answer.retryAt ?? 0)) answer.state = await this.#respond(answer);
   }
 
-  async #seekConsent(invitation: SignedInvitation): Promise<TurnState> {
+  async #seekConsent(invitation: SignedInvitation): Promise<AnswerState> {
     const { context, participant } = this.#setting;
     const { inbox } = this.#channels;
     if (inbox.hasReceived(invitation, participant.name)) return this.#skip('The administrator has your receipt.');
@@ -133,14 +133,15 @@ export class JoinSession {
     return this.#skip(kind === 'nothing' ? NOT_NEEDED : 'You have answered this step before.');
   }
 
-  async #answer(turn: Turn): Promise<TurnState> {
+  async #respond(answer: Answer): Promise<AnswerState> {
     const { context, participant } = this.#setting;
-    const { invitation } = turn;
+    const { invitation } = answer;
     const journal = await openJournal(context, participant, invitation, 'home');
     try {
       const receipt = await answerInvitation(this.#setting, invitation, {
         journal,
         readShare: (request) => this.#shares.read(request),
+        waitForTurn: () => this.#delivery.waitForTurn(invitation),
       });
       if (receipt.body.give === 'proof')
         this.#say('You can read your new share. It is stored, still encrypted to you.');
@@ -151,14 +152,14 @@ export class JoinSession {
       assertFault(error);
       if (error instanceof VoidInvitation) return this.#skip(NOT_NEEDED);
       if (!TRANSIENT.has(error.code)) throw error;
-      turn.retryAt = Date.now() + RETRY_DELAY_MS;
-      if (turn.lastError !== error.code) this.#say(`${error.message}. Trying again; type "stop" to leave.`);
-      turn.lastError = error.code;
+      answer.retryAt = Date.now() + RETRY_DELAY_MS;
+      if (answer.lastError !== error.code) this.#say(`${error.message}. Trying again; type "stop" to leave.`);
+      answer.lastError = error.code;
       return 'agreed';
     }
   }
 
-  #skip(reason: string): TurnState {
+  #skip(reason: string): AnswerState {
     this.#say(reason);
     return 'done';
   }
@@ -199,7 +200,7 @@ export class JoinSession {
     const word = line?.replaceAll('"', '').toLowerCase() ?? 'stop';
     if (word === 'stop') return 'stop';
     if (word === 'receipt') this.#delivery.print();
-    else if (word === 'again' && this.#turn?.state === 'declined') this.#turn.state = 'new';
+    else if (word === 'again' && this.#current?.state === 'declined') this.#current.state = 'new';
     else if (!(await this.#addTyped(line ?? ''))) {
       this.#say('That is not an invitation or its file. Other answers are "receipt", "again" and "stop".');
     }
@@ -233,7 +234,7 @@ export class JoinSession {
         hint: 'Keep your old and new shares. When the ceremony is resumed, join with its new invitation.',
       });
     }
-    await this.#channels.removeUnreadReceipts();
+    await this.#channels.removeUnreadFiles();
     const live = roster === undefined ? undefined : await findShare(home, roster, name);
     const advice =
       live?.ceremony === ceremony

@@ -34,6 +34,8 @@ interface StepOptions {
   readonly review?: (joining: Joining, serverState: readonly string[]) => Promise<void>;
   /** Returns the custodian's share, checked against the roster. */
   readonly readShare: (request: WantedShare) => Promise<Share>;
+  /** Called with the share in hand, right before it is sent. It throws if the share is no longer needed. */
+  readonly waitForTurn?: () => Promise<void>;
   /** Called with a new share, still encrypted, before the proof is signed. */
   readonly onNewShare?: (message: Uint8Array) => Promise<void>;
 }
@@ -86,6 +88,7 @@ export async function answerInvitation(
     const { wanted } = invitation;
     const share = await options.readShare({ roster, otherRosters: place.otherRosters ?? [], wanted });
     try {
+      if (before.kind === 'nothing' && invitation.task.give !== 'nothing') await options.waitForTurn?.();
       await journal.sending();
       const answers = before.kind === 'sending' ? await giveAgain(joining, share) : await giveRemotely(joining, share);
       body = receiptOf(joining, share.x, findEntry(roster, custodian)?.fingerprint.sha256 ?? '', answers);
