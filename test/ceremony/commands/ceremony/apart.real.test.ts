@@ -48,7 +48,7 @@ describe('an unseal', () => {
     const { file, words, invitation } = await invitationTo(apart, 'collect');
     await desk.waitFor('compare them on the telephone');
 
-    const first = joins(alice, file);
+    const first = joins(alice, file, '--once');
     await first.waitFor(asks('Does the administrator read the same words'));
     expect(first.screen().replaceAll(/\s+/g, ' ')).toContain(words);
     first.enter('y');

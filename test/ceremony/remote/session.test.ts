@@ -1,0 +1,162 @@
+import { chmod, mkdtemp, rm, stat } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import {
+  type Invitation,
+  invitationWords,
+  parseInvitation,
+  renderInvitation,
+} from '../../../src/ceremony/remote/invitation.ts';
+import { Inbox } from '../../../src/ceremony/remote/joining/inbox.ts';
+import { parseOpenTicket, renderOpenTicket } from '../../../src/ceremony/remote/joining/ticket.ts';
+import { createSessionKey, type SessionKey } from '../../../src/ceremony/remote/session-key.ts';
+import { writeSharedFile } from '../../../src/ceremony/remote/shared-folder.ts';
+import { renderStatus, type Status } from '../../../src/ceremony/remote/status.ts';
+import { turnRequestLine, Turns } from '../../../src/ceremony/remote/turns.ts';
+import { Secret } from '../../../src/core/secret.ts';
+import { anInvitation } from './samples.ts';
+
+const invalid = expect.objectContaining({ code: 'invitation-invalid' }) as Error;
+const signed = (key: SessionKey, changes: Partial<Invitation> = {}) => key.sign('invitation', anInvitation(changes));
+
+function statusOf(key: SessionKey, { ceremony, session }: Invitation, state: Status['state']): Status {
+  const progress = { state, received: [], turns: [], refused: [] };
+  return key.sign('status', { status: 1 as const, ceremony, invitation: session?.sequence ?? 0, ...progress });
+}
+
+describe('the words of a session', () => {
+  const key = createSessionKey();
+  const words = invitationWords(signed(key));
+
+  it('are the same for every step', () => {
+    expect(invitationWords(signed(key, { step: { number: '6', id: 'verify', title: 'verify' } }))).toEqual(words);
+  });
+
+  it.each([
+    ['key', () => signed(createSessionKey())],
+    ['script', () => signed(key, { script: 'ceremony: drill\n' })],
+    ['ceremony', () => signed(key, { ceremony: 'another' })],
+    ['administrator', () => signed(key, { administrator: 'Mallory' })],
+    ['rehearsal mark', () => signed(key, { rehearsal: true })],
+  ])('differ with another %s', (_, other) => {
+    expect(invitationWords(other())).not.toEqual(words);
+  });
+
+  it('differ when the signature is stripped', () => {
+    const { session: _, ...stripped } = signed(key);
+    expect(invitationWords(stripped)).not.toEqual(words);
+  });
+
+  it.each<Partial<Invitation>>([
+    { task: { give: 'root-token', nonce: 'another-nonce' } },
+    { peers: [] },
+    { round: 1 },
+    { tickets: [{ holder: 'Alice Example', ciphertext: 'x' }] },
+  ])('cannot be kept by an invitation that was changed: %j', (change) => {
+    expect(() => parseInvitation(renderInvitation({ ...signed(key), ...change }))).toThrow(invalid);
+  });
+});
+
+describe('the inbox', () => {
+  const prepare = () => {
+    const [key, inbox] = [createSessionKey(new Date('2027-01-12T10:00:00Z')), new Inbox()];
+    const first = signed(key);
+    inbox.addInvitation(first);
+    return { key, inbox, first };
+  };
+
+  it('ignores a replayed invitation', () => {
+    const { key, inbox, first } = prepare();
+    const second = signed(key, { round: 1 });
+    for (const one of [second, first]) inbox.add(renderInvitation(one));
+    expect([inbox.latest(first), inbox.isOpen(first), inbox.isOpen(second)]).toEqual([second, false, true]);
+  });
+
+  it('ignores a replayed status', () => {
+    const { key, inbox, first } = prepare();
+    const [open, closed] = [statusOf(key, first, 'collecting'), statusOf(key, first, 'working')];
+    for (const one of [closed, open]) inbox.add(renderStatus(one));
+    expect(inbox.isOpen(first)).toBe(false);
+  });
+
+  it('ignores a status that was changed, or signed with another key', () => {
+    const { key, inbox, first } = prepare();
+    inbox.add(renderStatus({ ...statusOf(key, first, 'collecting'), state: 'complete' }));
+    inbox.add(renderStatus(statusOf(createSessionKey(), first, 'complete')));
+    expect(inbox.status(first)).toBeUndefined();
+  });
+
+  it('keeps the invitations of another key out of the confirmed session', () => {
+    const { inbox, first } = prepare();
+    const other = createSessionKey(new Date('2027-01-12T11:00:00Z'));
+    signed(other);
+    const later = signed(other);
+    inbox.add(renderInvitation(later));
+    expect([inbox.latest(first), inbox.successor(first), inbox.successor(later)]).toEqual([first, later, undefined]);
+  });
+
+  it('finds no running ceremony in a folder whose last one is complete', () => {
+    const { key, inbox, first } = prepare();
+    expect(inbox.running()).toEqual(first);
+    inbox.add(renderStatus(statusOf(key, first, 'complete')));
+    expect(inbox.running()).toBeUndefined();
+  });
+});
+
+describe('turns', () => {
+  const key = createSessionKey();
+  const invitation = signed(key);
+  const requested = (...names: readonly string[]): Turns => {
+    const turns = new Turns(invitation, ['Alice', 'Bo', 'Cleo']);
+    for (const name of names) turns.request(`${turnRequestLine(invitation, name)}\n`);
+    return turns;
+  };
+
+  it('go to as many custodians as shares are missing', () => {
+    const turns = requested('Cleo', 'Alice', 'Bo');
+    expect([turns.grant([], 2, 0), turns.grant(['Cleo'], 1, 1000)]).toEqual([true, false]);
+    expect(turns.granted).toEqual(['Cleo', 'Alice']);
+  });
+
+  it('pass on when a custodian sends no receipt', () => {
+    const turns = requested('Alice', 'Bo', 'Cleo');
+    turns.grant([], 2, 0);
+    turns.grant(['Alice'], 1, 60_000);
+    expect(turns.granted).toEqual(['Alice', 'Bo', 'Cleo']);
+  });
+
+  it('are not granted for another invitation, or to a stranger', () => {
+    const turns = requested('Mallory');
+    turns.request(turnRequestLine(signed(key), 'Alice'));
+    expect(turns.grant([], 2)).toBe(false);
+  });
+});
+
+describe('a decrypted ticket', () => {
+  const ticket = { ceremony: 'today', holder: 'Alice', token: 'the token' };
+  const open = (text: string): string => parseOpenTicket(Secret.fromText(text), 'today', 'Alice').exposeText();
+
+  it('gives its token', () => {
+    expect(open(renderOpenTicket(ticket))).toBe('the token');
+  });
+
+  it.each([
+    ['a share', 'ab'.repeat(33)],
+    ["another custodian's ticket", renderOpenTicket({ ...ticket, holder: 'Bo' })],
+    ["another ceremony's ticket", renderOpenTicket({ ...ticket, ceremony: 'yesterday' })],
+  ])('is refused if it is %s', (_, text) => {
+    expect(() => open(text)).toThrow(invalid);
+  });
+});
+
+it.each([
+  [0o700, 0o600],
+  [0o770, 0o640],
+  [0o777, 0o644],
+])('writes a shared file that the readers of the folder can read (%i)', async (folderMode, fileMode) => {
+  const folder = await mkdtemp(join(tmpdir(), 'quorate-shared-'));
+  onTestFinished(() => rm(folder, { recursive: true }));
+  await chmod(folder, folderMode);
+  expect((await stat(await writeSharedFile(folder, 'one.invitation', 'line'))).mode & 0o777).toBe(fileMode);
+});
