@@ -152,6 +152,7 @@ const environment = (folder: string): Record<string, string> => ({
   DEBUG: '*',
   NODE_DEBUG: 'http,https,net,tls,child_process,fs',
   GNUPGHOME: join(folder, 'no-gnupg'),
+  QUORATE_CUSTODIAN_HOME: join(folder, 'custodian'),
   ...hsm,
 });
 

@@ -3,6 +3,7 @@ import { QuorateError } from '../core/errors.ts';
 import { hexText } from '../core/hex.ts';
 import { Secret } from '../core/secret.ts';
 import { utf8OrBytes } from '../core/text.ts';
+import { readPaper } from './custodian/paper.ts';
 import { diagnose, diagnoseSize } from './share-diagnosis.ts';
 import { sharesIn, withoutBlanks } from './share-text.ts';
 
@@ -26,7 +27,7 @@ interface Fingerprint {
 
 /**
  * Reads a share as people have it: in hexadecimal of any case or base64, alone or in one of the things that share-text.ts
- * knows. Both are what OpenBao 2.7.2 and Vault 1.14.0 print.
+ * knows, or as a paper copy. Both encodings are what OpenBao 2.7.2 and Vault 1.14.0 print.
  * @param options.single the share is the only one of a 1 of 1, which has 32 bytes and no x.
  * @throws QuorateError `share-invalid` that says what the text looks like instead, and quotes none of it.
  */
@@ -74,9 +75,14 @@ export function shareAt(text: Secret, number: number): Secret {
 
 function withShares<T>(raw: Uint8Array, size: number, use: (found: readonly Uint8Array[], utf8: Uint8Array) => T): T {
   const utf8 = utf8OrBytes(raw);
-  const found = sharesIn(utf8, size);
+  let found: readonly Uint8Array[] = [];
   try {
-    return use(found, utf8);
+    const paper = readPaper(utf8);
+    found = paper === undefined ? sharesIn(utf8, size) : [paper];
+    return use(
+      found.filter(({ length }) => length === size),
+      utf8,
+    );
   } finally {
     for (const one of [utf8, ...found]) one.fill(0);
   }

@@ -133,30 +133,49 @@ export const COMMANDS: Readonly<Record<string, Entry>> = {
   },
   'custodian': {
     group: 'Ceremonies',
-    summary: 'Create your keys, keep and decrypt your shares, sign rosters',
+    summary: 'Create your keys, keep your shares, sign rosters',
     commands: {
-      init: {
+      'init': {
         summary: 'Create your keys, and the public file that scripts name',
         load: () => import('../ceremony/commands/custodian/init.ts'),
       },
-      check: {
+      'check': {
         summary: 'Check that a public key is usable',
         load: () => import('../ceremony/commands/custodian/check.ts'),
       },
-      decrypt: {
-        summary: 'Decrypt an issued share, or prove that you can',
+      'decrypt': {
+        summary: 'Decrypt your share, or prove that you can',
         load: () => import('../ceremony/commands/custodian/decrypt.ts'),
       },
-      enroll: {
+      'shares': {
+        summary: 'List your stored shares, and which one is live',
+        load: () => import('../ceremony/commands/custodian/shares.ts'),
+      },
+      'add-share': {
+        summary: 'Store an issued share, or one typed from paper',
+        load: () => import('../ceremony/commands/custodian/add-share.ts'),
+      },
+      'delete-share': {
+        summary: 'Delete a stored share',
+        load: () => import('../ceremony/commands/custodian/delete-share.ts'),
+      },
+      'paper': {
+        summary: 'Write a share to a file for printing',
+        load: () => import('../ceremony/commands/custodian/paper.ts'),
+      },
+      'enroll': {
         summary: 'Put a share of a running cluster on its roster',
         load: () => import('../ceremony/commands/custodian/enroll.ts'),
       },
-      sign: { summary: 'Sign a roster with an SSH key', load: () => import('../ceremony/commands/custodian/sign.ts') },
-      ticket: {
+      'sign': {
+        summary: 'Sign a roster with an SSH key',
+        load: () => import('../ceremony/commands/custodian/sign.ts'),
+      },
+      'ticket': {
         summary: 'Issue a token that can give a share to one operation',
         load: () => import('../ceremony/commands/custodian/ticket.ts'),
       },
-      verify: {
+      'verify': {
         summary: "Verify a roster's signatures",
         load: () => import('../ceremony/commands/custodian/verify.ts'),
       },

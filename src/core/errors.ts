@@ -34,6 +34,7 @@ export const ERROR_CODES = {
   'cluster-unknown': EXIT.usage,
   'policy': EXIT.usage,
   'key-unusable': EXIT.usage,
+  'share-not-stored': EXIT.usage,
   'database-target-unknown': EXIT.usage,
   'database-authority-unknown': EXIT.usage,
   'hsm-library-invalid': EXIT.usage,

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { PassThrough, type Writable } from 'node:stream';
 import type { Streams } from '../../src/cli/context.ts';
 import { atEnd } from './at-end.ts';
+import { isolateCustodian } from './custodian-home.ts';
 import { routeCommand } from './edge-routes.ts';
 import { RUN_MARK } from './run-mark.ts';
 import { waitUntil } from './wait.ts';
@@ -56,7 +57,7 @@ export function startQuorate(given: readonly string[], options: QuorateOptions):
   const [command, first] = options.launcher === true ? [LAUNCHER, []] : [process.execPath, PROGRAM];
   const child = spawn(command, [...first, ...args], {
     cwd: options.cwd,
-    env: { PATH, HOME, ...RUN_MARK, ...env },
+    env: { PATH, HOME, ...RUN_MARK, ...isolateCustodian(env) },
     stdio: ['pipe', 'pipe', 'pipe', ...pipes],
   });
   running.push(child);
@@ -101,7 +102,12 @@ export async function quorateHere(given: readonly string[], { cwd, env: variable
   const streams = { stdin, stdout, stderr } as unknown as Pick<Streams, 'stdin' | 'stdout' | 'stderr'>;
   const signal = new AbortController().signal;
   const past = await takePast(args);
-  const status = await main(past.args, { ...streams, cwd, env: { PATH, HOME, ...RUN_MARK, ...env }, signal });
+  const status = await main(past.args, {
+    ...streams,
+    cwd,
+    env: { PATH, HOME, ...RUN_MARK, ...isolateCustodian(env) },
+    signal,
+  });
   const text = (stream: PassThrough): string => ((stream.read() as Buffer | null) ?? '').toString();
   const [out, error] = await past.end();
   return { status, stdout: text(stdout) + out, stderr: text(stderr) + error };

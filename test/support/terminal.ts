@@ -1,6 +1,7 @@
 import { type IPty, spawn } from '@lydell/node-pty';
 import xterm from '@xterm/headless';
 import { atEnd } from './at-end.ts';
+import { isolateCustodian } from './custodian-home.ts';
 import { RUN_MARK } from './run-mark.ts';
 import { LIMIT } from './wait.ts';
 
@@ -77,7 +78,7 @@ export class TestTerminal {
       // Raw bytes: a secret must be found even where it is not text.
       encoding: null,
       cwd: options.cwd ?? process.cwd(),
-      env: { PATH, HOME, ...RUN_MARK, ...options.env },
+      env: { PATH, HOME, ...RUN_MARK, ...isolateCustodian(options.env) },
     });
     this.pid = this.#pty.pid;
     this.#pty.onData((data) => {

@@ -7,6 +7,14 @@ export interface ScriptEntry {
   readonly ssh: { readonly fingerprint: string };
 }
 
+/** @param fileName the public file's name; the administrator keeps it in keys/, beside the script. */
+export function createScriptEntry(
+  { name, pgp, ssh }: { readonly name: string; readonly pgp: string; readonly ssh: string },
+  fileName: string,
+): ScriptEntry {
+  return { name, pgp: { file: `keys/${fileName}`, fingerprint: groupFingerprint(pgp) }, ssh: { fingerprint: ssh } };
+}
+
 /** Renders an entry, indented as the list `custodians:` is in the scripts of `ceremony new`. */
 export function renderScriptEntry(entry: ScriptEntry): readonly string[] {
   const lines = renderYaml({ custodians: [entry] })

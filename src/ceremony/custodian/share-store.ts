@@ -8,6 +8,7 @@ import { fileError } from '../../core/files/file-faults.ts';
 import { ifThere, readBounded, readText, replaceFile, syncFolder } from '../../core/files/files.ts';
 import { makeFolder } from '../../core/files/make-folder.ts';
 import { parseJson } from '../remote/armour.ts';
+import { lastProved } from '../roster/roster.ts';
 import { CLUSTER_NAME, type Roster, type RosterEntry, rosterSchema } from '../roster/schema.ts';
 import { fileNameOf } from '../script.ts';
 
@@ -46,8 +47,8 @@ const descriptionSchema = v.object({
   /** Every proof has a new salt, and the roster keeps only one of them. */
   fingerprints: v.array(v.object({ salt: v.string(), sha256: v.string() })),
   storedAt: v.pipe(v.string(), v.isoTimestamp()),
-  /** Set once a roster in effect has listed the share. */
-  wasInEffect: v.boolean(),
+  /** Set once a roster has listed the share: a time by which the share had taken effect. */
+  inEffectAt: v.optional(v.pipe(v.string(), v.isoTimestamp())),
 });
 
 export type StoreEntry = v.InferOutput<typeof descriptionSchema> & { readonly id: string; readonly file: string };
@@ -81,7 +82,7 @@ export async function saveShare(
   }
   const known = await readEntry(descriptionPath(file), id).catch(() => undefined);
   if (known === undefined || !isListed(known, [share])) {
-    const entry = known ?? { ...facts, id, file, storedAt: new Date().toISOString(), wasInEffect: false };
+    const entry = known ?? { ...facts, id, file, storedAt: new Date().toISOString() };
     await writeEntry({ ...entry, fingerprints: [...(known?.fingerprints ?? []), fingerprint] });
   }
   // The folders may be new too.
@@ -111,8 +112,9 @@ export async function markLive(home: string, roster: Roster): Promise<void> {
 /** Notes which shares a roster lists, so that they are still known as old when the cluster is initialised again. */
 export async function markListedShares(home: string, roster: Roster): Promise<void> {
   const listed = [...roster.shares, ...(roster.previous ?? [])];
+  const inEffectAt = new Date(lastProved(roster) || Date.now()).toISOString();
   for (const entry of (await readStore(home)).entries) {
-    if (!entry.wasInEffect && isListed(entry, listed)) await writeEntry({ ...entry, wasInEffect: true });
+    if (entry.inEffectAt === undefined && isListed(entry, listed)) await writeEntry({ ...entry, inEffectAt });
   }
 }
 

@@ -2,7 +2,7 @@ import * as v from 'valibot';
 import { existsSync } from 'node:fs';
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { SshKeygen } from '../../core/programs/ssh-keygen.ts';
+import type { SshSigner } from '../../core/programs/ssh-keygen.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { fileError } from '../../core/files/file-faults.ts';
 import { ifThere, readBounded, writeExclusive } from '../../core/files/files.ts';
@@ -34,7 +34,7 @@ interface SignOptions {
   readonly key: string;
   /** Why the person does not agree; a statement that says so is signed in the record's stead. */
   readonly disagree?: string | undefined;
-  readonly sshKeygen: SshKeygen;
+  readonly sshKeygen: SshSigner;
   readonly signal?: AbortSignal | undefined;
 }
 

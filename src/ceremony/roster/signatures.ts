@@ -2,7 +2,7 @@ import { mkdir, readdir } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { QuorateError } from '../../core/errors.ts';
 import { readBounded, syncFolder, writeExclusive } from '../../core/files/files.ts';
-import type { SshKeygen } from '../../core/programs/ssh-keygen.ts';
+import type { SshKeygen, SshSigner } from '../../core/programs/ssh-keygen.ts';
 import { fileNameOf } from '../script.ts';
 import { decodeText } from '../../core/text.ts';
 import { parseRoster } from './roster.ts';
@@ -23,7 +23,7 @@ export function signatureFolder(rosterPath: string, generation: number): string 
  * @throws QuorateError `key-unusable`; `file-exists` when this person has signed; as `loadRoster` does.
  */
 export async function signRoster(
-  sshKeygen: SshKeygen,
+  sshKeygen: SshSigner,
   path: string,
   options: { readonly who: string; readonly key: string; readonly signal?: AbortSignal | undefined },
 ): Promise<string> {

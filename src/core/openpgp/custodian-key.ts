@@ -115,11 +115,12 @@ export async function findSshKey(publicKey: Uint8Array): Promise<SshPublicKey | 
   return subkey && describeSshKey(readPoint(subkey));
 }
 
-/** Tells whether a message names this key as a recipient. @throws QuorateError `share-undecryptable`. */
+/** Tells whether a message names this key as a recipient. One that the library cannot parse does not. */
 export async function isEncryptedTo(message: Uint8Array, publicKey: Uint8Array): Promise<boolean> {
   const key = await readPublicKey(publicKey);
   const own = new Set(key.getKeyIDs().map((id) => id.toHex()));
-  return (await parseMessage(message)).getEncryptionKeyIDs().some((id) => own.has(id.toHex()));
+  const parsed = await parseMessage(message).catch(() => undefined);
+  return parsed?.getEncryptionKeyIDs().some((id) => own.has(id.toHex())) ?? false;
 }
 
 /** @returns undefined for a wrong passphrase. @throws QuorateError `key-unusable`. */

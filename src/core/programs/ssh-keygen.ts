@@ -57,6 +57,9 @@ export interface SshKeygen {
   fingerprint(key: string, signal?: AbortSignal): Promise<string>;
 }
 
+/** The part that signing needs, which a key in memory can provide too. */
+export type SshSigner = Pick<SshKeygen, 'sign' | 'fingerprint'>;
+
 const PROGRAM = 'ssh-keygen';
 const FINGERPRINT = /\bSHA256:[A-Za-z0-9+/]{43}(?![A-Za-z0-9+/])/;
 /** The last words of `Good "NAMESPACE" signature for IDENTITY with TYPE key FINGERPRINT`; identities can hold anything. */

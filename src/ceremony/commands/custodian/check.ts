@@ -1,4 +1,17 @@
-import { resolve } from 'node:path';
+import { basename, resolve } from 'node:path';
+import * as v from 'valibot';
+import { custodianHome } from '../../custodian/home.ts';
+import { loadIdentity } from '../../custodian/identity.ts';
+import {
+  createScriptEntry,
+  groupFingerprint,
+  renderScriptEntry,
+  type ScriptEntry,
+} from '../../custodian/script-entry.ts';
+import { signerName } from '../../record/participants.ts';
+import { fileNameOf, personName } from '../../script.ts';
+import type { Context } from '../../../cli/context.ts';
+import { findSshKey } from '../../../core/openpgp/custodian-key.ts';
 import { EXIT, QuorateError, rethrowBug } from '../../../core/errors.ts';
 import { readBounded } from '../../../core/files/files.ts';
 import type { OpenPgp, PublicKeyFacts } from '../../../core/openpgp/openpgp.ts';
@@ -7,9 +20,16 @@ import { defineCommand } from '../../../cli/command.ts';
 
 const DEFAULT_DAYS = 365;
 
+/** The extras of a key from `custodian init`, which is an SSH key too. */
+interface Signer {
+  readonly entry: ScriptEntry;
+  /** A line for an allowed signers file (ssh-keygen(1)). */
+  readonly allowedSigner: string;
+}
+
 /** What was found out about one key file. */
 type KeyVerdict =
-  | ({ readonly file: string; readonly usable: true } & PublicKeyFacts)
+  | ({ readonly file: string; readonly usable: true; readonly signer: Signer | undefined } & PublicKeyFacts)
   | { readonly file: string; readonly usable: false; readonly error: QuorateError };
 
 /** Looks at every key; a bad one is a verdict, not an exception, because all should be known at once. */
@@ -21,13 +41,14 @@ async function checkKeys(
   const verdicts: KeyVerdict[] = [];
   for (const { name, read } of files) {
     try {
-      const facts = await openpgp.checkPublicKey(await read(), options);
+      const bytes = await read();
+      const facts = await openpgp.checkPublicKey(bytes, options);
       const twin = verdicts.find((one) => one.usable && one.fingerprint === facts.fingerprint);
       if (twin !== undefined)
         throw new QuorateError('key-unusable', `it is the same key as ${twin.file}`, {
           hint: 'Two custodians must not share a key.',
         });
-      verdicts.push({ file: name, usable: true, ...facts });
+      verdicts.push({ file: name, usable: true, ...facts, signer: await describeSigner(name, bytes, facts) });
     } catch (error) {
       rethrowBug(error);
       verdicts.push({ file: name, usable: false, error });
@@ -36,17 +57,55 @@ async function checkKeys(
   return verdicts;
 }
 
-/** `1F2E 77AB ...  ...`: groups of four, a wider gap in the middle, as people read it aloud. */
-function grouped(fingerprint: string): string {
-  const groups = fingerprint.match(/.{1,4}/g) ?? [];
-  const half = groups.length / 2;
-  return `${groups.slice(0, half).join(' ')}  ${groups.slice(half).join(' ')}`;
+async function describeSigner(file: string, bytes: Uint8Array, facts: PublicKeyFacts): Promise<Signer | undefined> {
+  const parsed = v.safeParse(v.strictTuple([personName]), facts.userIds);
+  const ssh = await findSshKey(bytes);
+  if (!parsed.success || ssh === undefined) return undefined;
+  const [name] = parsed.output;
+  // Records and rosters spell the principal differently when the name has accents.
+  const principals = new Set([signerName(name), fileNameOf(name)]);
+  return {
+    entry: createScriptEntry({ name, pgp: facts.fingerprint, ssh: ssh.fingerprint }, basename(file)),
+    allowedSigner: `${[...principals].join(',')} ${ssh.line}`,
+  };
+}
+
+/** Returns this machine's custodian key, under the name of the public file that `custodian init` wrote. */
+async function findOwnKey({ env }: Context): Promise<{ name: string; read: () => Promise<Uint8Array> }> {
+  const identity = await loadIdentity(custodianHome(env));
+  if (identity !== undefined)
+    return { name: `${fileNameOf(identity.name)}.asc`, read: () => readBounded(identity.publicKeyFile) };
+  throw new QuorateError('usage', 'there is no custodian key on this machine', {
+    hint: 'Name a public key file, or create your key with `quorate custodian init`.',
+  });
+}
+
+/** @throws QuorateError `key-unusable`. */
+function toAllowedSigner(verdict: KeyVerdict): string {
+  if (!verdict.usable)
+    throw new QuorateError('key-unusable', `${verdict.file}: ${verdict.error.message}`, { hint: verdict.error.hint });
+  if (verdict.signer !== undefined) return verdict.signer.allowedSigner;
+  throw new QuorateError(
+    'key-unusable',
+    `${verdict.file} is not from \`quorate custodian init\`, and names no signer`,
+    {
+      hint: 'Ask its owner for their SSH public key, and write that line by hand.',
+    },
+  );
 }
 
 /** `quorate custodian check`: are these public keys ones that a share can be encrypted to? */
 export const command = defineCommand({
-  arguments: [{ name: 'KEYFILE', variadic: true, description: 'public keys, binary or armoured, one a file' }],
+  arguments: [
+    {
+      name: 'KEYFILE',
+      optional: true,
+      variadic: true,
+      description: 'public keys, binary or armoured, one a file (default: your custodian key)',
+    },
+  ],
   options: {
+    'allowed-signers': { description: 'print only the lines for an allowed signers file' },
     'valid-for': {
       value: 'DAYS',
       description: `refuse keys that expire sooner (default: ${DEFAULT_DAYS}; 0: they need only be usable now)`,
@@ -55,15 +114,24 @@ export const command = defineCommand({
   examples: [
     { command: 'quorate custodian check alice.asc', text: 'before you hand your key to the administrator' },
     { command: 'quorate custodian check keys/*.asc', text: 'all keys of a ceremony; no two may be the same' },
+    {
+      command: 'quorate custodian check keys/*.asc --allowed-signers > signers',
+      text: 'the file with which to verify records and rosters',
+    },
   ],
   async run(context, values, args) {
     const days = values['valid-for'] ?? DEFAULT_DAYS.toString();
     if (!/^\d{1,5}$/.test(days)) throw new QuorateError('usage', '--valid-for takes a number of days');
     const files = args.map((name) => ({ name, read: async () => await readBounded(resolve(context.cwd, name)) }));
-    const verdicts = await checkKeys(await context.openpgp(), files, {
+    const verdicts = await checkKeys(await context.openpgp(), files.length > 0 ? files : [await findOwnKey(context)], {
       now: new Date(),
       minimumValidityDays: Number(days),
     });
+    if (values['allowed-signers'] === true) {
+      const signers = verdicts.map(toAllowedSigner);
+      context.output.result(signers, () => signers);
+      return EXIT.done;
+    }
     context.output.result(verdicts.map(asJson), () =>
       verdicts.flatMap((verdict) => lines(verdict, context.output.paint)),
     );
@@ -74,7 +142,15 @@ export const command = defineCommand({
 function asJson(verdict: KeyVerdict): Record<string, unknown> {
   if (!verdict.usable) return { file: verdict.file, usable: false, error: verdict.error.toJSON() };
   const { file, fingerprint, userIds, algorithm, expires } = verdict;
-  return { file, usable: true, fingerprint, userIds, algorithm, expires: expires?.toISOString() ?? null };
+  return {
+    file,
+    usable: true,
+    fingerprint,
+    userIds,
+    algorithm,
+    expires: expires?.toISOString() ?? null,
+    ...verdict.signer,
+  };
 }
 
 function lines(verdict: KeyVerdict, paint: Paint): readonly string[] {
@@ -86,8 +162,9 @@ function lines(verdict: KeyVerdict, paint: Paint): readonly string[] {
   const end = expires === null ? 'never expires' : `expires ${expires.toISOString().slice(0, 10)}`;
   return [
     `${paint.good('ok')}    ${file}   ${userIds.map(printable).join(', ')}`,
-    `      ${grouped(fingerprint)}`,
+    `      ${groupFingerprint(fingerprint)}`,
     `      ${algorithm}, ${end}`,
+    ...(verdict.signer === undefined ? [] : ['', ...renderScriptEntry(verdict.signer.entry), '']),
   ];
 }
 

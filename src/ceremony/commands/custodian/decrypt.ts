@@ -1,120 +1,155 @@
-import { basename, dirname, join, resolve } from 'node:path';
+import { resolve } from 'node:path';
+import { custodianHome } from '../../custodian/home.ts';
+import { loadIdentity } from '../../custodian/identity.ts';
+import { describeIssuedFile, type IssuedFile } from '../../custodian/issued-file.ts';
+import { saveShare, type StoredShare, type StoreEntry } from '../../custodian/share-store.ts';
 import { makeProof, renderProof } from '../../proof.ts';
-import { RECORD_FILE } from '../../record/folder.ts';
-import { issuedSets } from '../../record/issued-sets.ts';
-import { readRecord } from '../../record/read.ts';
-import { shareText } from '../../share.ts';
+import { CLUSTER_NAME } from '../../roster/schema.ts';
+import type { Share } from '../../share.ts';
+import { defineCommand, type OptionValues } from '../../../cli/command.ts';
 import type { Context } from '../../../cli/context.ts';
-import { QuorateError } from '../../../core/errors.ts';
-import { fillExclusive, readBounded, readSecretFile } from '../../../core/files/files.ts';
-import { Secret } from '../../../core/secret.ts';
-import { defineCommand } from '../../../cli/command.ts';
-import { type Opener, openShare } from './opening.ts';
+import { assertFault, QuorateError } from '../../../core/errors.ts';
+import { fillExclusive, readBounded } from '../../../core/files/files.ts';
+import { hexText } from '../../../core/hex.ts';
+import { wrapLines } from '../../../core/layout.ts';
+import { messageBytes } from '../../../core/openpgp/message.ts';
+import { decryptOptions, decryptShare } from './decrypt-share.ts';
+import {
+  choiceOptions,
+  describeShare,
+  findInRosters,
+  loadKnownRosters,
+  parseGeneration,
+  pickStoredShare,
+  saveListedShare,
+} from './stored-shares.ts';
 
-const MESSAGE_LIMIT = 64 << 10;
-const KEY_LIMIT = 256 << 10;
+const MAX_MESSAGE_BYTES = 64 << 10;
 
-/** `quorate custodian decrypt`: reads an issued share in memory, and gives it, or the proof of it, to one place. */
+const options = {
+  ...choiceOptions,
+  output: { value: 'FILE', description: 'write the share to this new file, readable by you alone' },
+  proof: { description: 'print the line that proves to the administrator that you can read it, not the share' },
+  holder: { value: 'NAME', description: 'with --proof: your name as the script has it' },
+  ceremony: { value: 'ID', description: 'with --proof: the id of the ceremony' },
+  ...decryptOptions,
+} as const;
+
+type Values = OptionValues<typeof options>;
+
+interface Source {
+  readonly message: Uint8Array;
+  readonly stored?: StoreEntry;
+  readonly issued?: IssuedFile;
+}
+
+/** `quorate custodian decrypt`: decrypts a share in memory, and writes it, or the proof of it, to one destination. */
 export const command = defineCommand({
-  arguments: [{ name: 'FILE', description: 'the encrypted share: binary, armoured, base64 or hexadecimal' }],
-  options: {
-    'proof': { description: 'print the line that proves to the administrator that you can read it, not the share' },
-    'holder': { value: 'NAME', description: 'with --proof: your name as the script has it' },
-    'ceremony': { value: 'ID', description: 'with --proof: the id of the ceremony' },
-    'key': { value: 'FILE', description: 'decrypt with the OpenPGP secret key in this file, without gpg' },
-    'gnupg-home': { value: 'DIR', description: "another GnuPG home than the user's own" },
-    'output': { value: 'FILE', description: 'write the share to this new file, readable by you alone' },
-  },
-  examples: [
+  arguments: [
     {
-      command: 'quorate custodian decrypt alice.pgp --proof',
-      text: 'the line to hand to the administrator; holds no share',
-    },
-    {
-      command: 'quorate custodian decrypt alice.pgp | quorate unseal --share-fd 0',
-      text: 'the share goes straight on',
+      name: 'FILE',
+      optional: true,
+      description: 'the encrypted share: binary, armoured, base64 or hexadecimal (default: your stored live share)',
     },
   ],
-  async run(context, values, [file = '']) {
-    const wantsProof = values.proof === true;
-    if (!wantsProof && (values.holder ?? values.ceremony) !== undefined)
-      throw new QuorateError('usage', '--holder and --ceremony go with --proof');
-    if (wantsProof && values.output !== undefined)
-      throw new QuorateError('usage', 'a proof is printed; --output is for the share');
+  options,
+  examples: [
+    { command: 'quorate custodian decrypt | quorate unseal --share-fd 0', text: 'your live share goes straight on' },
+    {
+      command: 'quorate custodian decrypt alice.pgp --proof --cluster prod-eu --generation 2',
+      text: 'prints the line for the administrator, and stores the file',
+    },
+  ],
+  async run(context, values, [file]) {
+    assertOptionsFit(values, file);
     // Before the card is asked for: a share that has nowhere to go is not decrypted.
     const stdout = await context.secretOutput();
-    if (!wantsProof && values.output === undefined) stdout.refuseTerminal();
+    if (values.proof !== true && values.output === undefined) stdout.refuseTerminal();
 
-    const path = resolve(context.cwd, file);
-    const openpgp = await context.openpgp();
-    const message = openpgp.messageBytes(await readBounded(path, MESSAGE_LIMIT));
-    const instead = await voidFor(path);
-    if (instead !== undefined) context.output.warn(`This share is void, and opens nothing. ${instead}`);
-    const way = await opener(context, values.key, values['gnupg-home']);
-    const share = await openShare(message, way).finally(() => {
-      if (way.kind === 'file') way.key.wipe();
-    });
+    const source = await readSource(context, values, file);
+    const share = await decryptShare(context, values, source.message, source.stored);
+    const text = share.bytes.expose((bytes) => hexText(bytes, '\n'));
     try {
-      if (wantsProof) {
-        const proof = makeProof(share, message, { holder: values.holder, ceremony: values.ceremony });
-        context.output.result(proof, () => [renderProof(proof)]);
-        return undefined;
-      }
-      const text = withNewline(shareText(share));
-      try {
-        if (values.output === undefined) await stdout.write(text);
-        else await writeShareFile(resolve(context.cwd, values.output), text);
-      } finally {
-        text.wipe();
+      if (values.proof === true) await prove(context, values, share, source);
+      else if (values.output === undefined) await stdout.write(text);
+      else {
+        const path = resolve(context.cwd, values.output);
+        await fillExclusive(path, (handle) => text.expose((bytes) => handle.writeFile(bytes)));
       }
     } finally {
+      text.wipe();
       share.bytes.wipe();
     }
     return undefined;
   },
 });
 
-/** Where the share lies in the folder of a ceremony that has issued others since: what to take instead. */
-async function voidFor(path: string): Promise<string | undefined> {
-  const place = dirname(path);
-  const { lines } = await readRecord(join(place, '..', RECORD_FILE)).catch(() => ({ lines: [] }));
-  const sets = issuedSets(lines);
-  if (sets.find(({ folder }) => folder === basename(place))?.state !== 'void') return undefined;
-  const newest = sets.at(-1);
-  return newest === undefined || newest.state === 'void'
-    ? 'The shares from before that ceremony are still valid.'
-    : `Take the one in ${newest.folder}/, which was issued later.`;
-}
-
-async function opener(context: Context, key: string | undefined, home: string | undefined): Promise<Opener> {
-  if (key === undefined) {
-    const { gpg } = await context.programs();
-    return { kind: 'gpg', gpg, home, signal: context.signal };
-  }
-  if (home !== undefined) throw new QuorateError('usage', '--key and --gnupg-home exclude each other');
-  return {
-    kind: 'file',
-    openpgp: await context.openpgp(),
-    key: await readSecretFile(resolve(context.cwd, key), { limit: KEY_LIMIT, form: 'bytes' }),
-    passphrase: () => context.prompts.secret('Passphrase of the key', { instead: 'gpg, by leaving --key out' }),
-  };
-}
-
-async function writeShareFile(path: string, text: Secret): Promise<void> {
-  await fillExclusive(path, (handle) => text.expose((bytes) => handle.writeFile(bytes)));
-}
-
-/** Takes over `text`. */
-function withNewline(text: Secret): Secret {
-  const line = new Uint8Array(text.length + 1);
-  try {
-    text.expose((bytes) => {
-      line.set(bytes);
+function assertOptionsFit(values: Values, file: string | undefined): void {
+  const wantsProof = values.proof === true;
+  if (!wantsProof && (values.holder ?? values.ceremony) !== undefined)
+    throw new QuorateError('usage', '--holder and --ceremony go with --proof');
+  if (wantsProof && values.output !== undefined)
+    throw new QuorateError('usage', 'a proof is printed; --output is for the share');
+  if (file === undefined) return;
+  if (values.id !== undefined || (!wantsProof && (values.cluster ?? values.generation) !== undefined)) {
+    throw new QuorateError('usage', '--cluster, --generation and --id choose a stored share', {
+      hint: 'Leave out FILE, or these options.',
     });
-    line[line.length - 1] = 0x0a;
-    return new Secret(line);
-  } finally {
-    line.fill(0);
-    text.wipe();
   }
+  parseGeneration(values.generation);
+  if (values.cluster !== undefined && !CLUSTER_NAME.test(values.cluster))
+    throw new QuorateError('usage', "--cluster takes a cluster's name in quorate.yaml, or CLUSTER/NAMESPACE");
+}
+
+async function readSource(context: Context, values: Values, file: string | undefined): Promise<Source> {
+  if (file === undefined) {
+    const stored = await pickStoredShare(context, values);
+    return { message: await readBounded(stored.file, MAX_MESSAGE_BYTES), stored };
+  }
+  const path = resolve(context.cwd, file);
+  const message = messageBytes(await readBounded(path, MAX_MESSAGE_BYTES));
+  const issued = await describeIssuedFile(path, message);
+  if (issued.replacement !== undefined)
+    context.output.warn(`This share is void, and opens nothing. ${issued.replacement}`);
+  return { message, issued };
+}
+
+type Fingerprint = StoredShare['fingerprint'];
+
+async function prove(context: Context, values: Values, share: Share, source: Source): Promise<void> {
+  const { output } = context;
+  const proof = makeProof(share, source.message, { holder: values.holder, ceremony: values.ceremony });
+  try {
+    const stored = await storeProved(context, values, share, source, { salt: proof.salt, sha256: proof.sha256 });
+    const outcome =
+      stored === undefined
+        ? 'Not stored: the cluster, generation or holder is unknown. Keep the file, and after the ceremony run `quorate custodian add-share FILE`.'
+        : `Stored ${describeShare(stored)}.`;
+    for (const line of wrapLines(outcome)) output.say(line);
+  } catch (error) {
+    // The ceremony waits for the proof, and the custodian still has the file.
+    assertFault(error);
+    output.warn(`The share was not stored, so keep its file: ${error.message}`);
+  }
+  output.result(proof, () => [renderProof(proof)]);
+}
+
+/** Stores the share under the proof's fingerprint, which is the one that the new roster will have. */
+async function storeProved(
+  context: Context,
+  values: Values,
+  share: Share,
+  { message, stored, issued = {} }: Source,
+  fingerprint: Fingerprint,
+): Promise<StoredShare | undefined> {
+  const home = custodianHome(context.env);
+  const listed = findInRosters(await loadKnownRosters(context), share);
+  if (listed !== undefined) return saveListedShare(home, listed, message);
+  const known = stored ?? issued;
+  const cluster = known.cluster ?? values.cluster;
+  const generation = known.generation ?? parseGeneration(values.generation);
+  const holder = known.holder ?? values.holder ?? (await loadIdentity(home))?.name;
+  if (cluster === undefined || generation === undefined || holder === undefined) return undefined;
+  const ceremony = known.ceremony ?? values.ceremony;
+  return saveShare(home, { cluster, generation, holder, ceremony, x: share.x, fingerprint }, message);
 }

@@ -2,6 +2,7 @@ import { resolve } from 'node:path';
 import { makeClaim, mergeClaims, parseClaim, renderClaim, rosterFromClaims } from '../../roster/claims.ts';
 import { loadRoster, renderRoster } from '../../roster/roster.ts';
 import type { Roster } from '../../roster/schema.ts';
+import { fileNameOf } from '../../script.ts';
 import { parseShare } from '../../share.ts';
 import type { Context } from '../../../cli/context.ts';
 import { QuorateError } from '../../../core/errors.ts';
@@ -9,7 +10,8 @@ import { ifThere, readBounded, readText, replaceFile, writeExclusive } from '../
 import type { Secret } from '../../../core/secret.ts';
 import { defineCommand, type OptionValues } from '../../../cli/command.ts';
 import { readShareSource, shareSources } from '../share-sources.ts';
-import { openMessage } from './opening.ts';
+import { type CustodianKeys, openCustodianKeys } from './keys.ts';
+import { passphraseOptions } from './passphrase-options.ts';
 
 const options = {
   'cluster': { value: 'NAME', description: 'the cluster, by its name in quorate.yaml' },
@@ -17,13 +19,14 @@ const options = {
     value: 'ID',
     description: 'its id, which an unsealed server tells (`quorate status --format json`)',
   },
-  'holder': { value: 'NAME', description: 'your name' },
+  'holder': { value: 'NAME', description: "your name (default: your custodian key's)" },
   'share-file': { value: 'FILE', description: 'the share in a file that only you can read; a prompt asks otherwise' },
   'share-fd': { value: 'N', description: 'the share from an open file descriptor; 0 is standard input' },
-  'pgp-share': { value: 'FILE', description: 'the share as an OpenPGP message, which gpg decrypts in memory' },
+  'pgp-share': { value: 'FILE', description: 'the share as an OpenPGP message, which is decrypted in memory' },
   'gnupg-home': { value: 'DIR', description: "with --pgp-share: another GnuPG home than the user's own" },
-  'pgp-key': { value: 'KEYFILE', description: 'your OpenPGP public key' },
-  'ssh-key': { value: 'KEYFILE', description: 'your SSH key, whose fingerprint goes into the roster' },
+  ...passphraseOptions,
+  'pgp-key': { value: 'KEYFILE', description: 'your OpenPGP public key (default: your custodian key)' },
+  'ssh-key': { value: 'KEYFILE', description: 'your SSH key (default: your custodian key)' },
   'single': { description: 'the cluster has one share only, of 32 bytes' },
   'merge': { value: 'ROSTER', description: 'put claims into this roster, and print the result for review' },
   'shares': {
@@ -89,11 +92,16 @@ export const command = defineCommand({
 });
 
 async function claimShare(context: Context, values: Values): Promise<ReturnType<typeof makeClaim>> {
-  const { cluster, holder } = values;
+  const own = await openCustodianKeys(context, { ...values, quietsTerminal: false });
+  const { identity } = own;
+  const { cluster, holder = identity?.name } = values;
   if (cluster === undefined || holder === undefined)
     throw new QuorateError('usage', 'a claim needs --cluster NAME and --holder NAME');
-  const keys = await keyFingerprints(context, values);
-  const text = await readShare(context, values);
+  // A custodian who enrolls on a colleague's machine must not get the colleague's keys.
+  const isOwner = identity !== undefined && fileNameOf(identity.name) === fileNameOf(holder);
+  const defaults = isOwner ? { pgp: identity.pgp, ssh: identity.ssh } : {};
+  const keys = { ...defaults, ...(await keyFingerprints(context, values)) };
+  const text = await readShare(context, values, own);
   try {
     const share = parseShare(text, { single: values.single === true });
     try {
@@ -121,8 +129,8 @@ async function keyFingerprints(context: Context, values: Values): Promise<{ pgp?
   return keys;
 }
 
-async function readShare(context: Context, values: Values): Promise<Secret> {
-  const { 'share-file': file, 'share-fd': descriptor, 'pgp-share': message, 'gnupg-home': home } = values;
+async function readShare(context: Context, values: Values, keys: CustodianKeys): Promise<Secret> {
+  const { 'share-file': file, 'share-fd': descriptor, 'pgp-share': message } = values;
   if ([file, descriptor, message].filter((one) => one !== undefined).length > 1)
     throw new QuorateError('usage', '--share-file, --share-fd and --pgp-share exclude each other');
   const [source] = shareSources({
@@ -130,12 +138,13 @@ async function readShare(context: Context, values: Values): Promise<Secret> {
     ...(descriptor === undefined ? {} : { 'share-fd': [descriptor] }),
   });
   if (source !== undefined) {
-    return readShareSource(context, (await context.programs()).gpg, source, { signal: context.signal });
+    const { gpg } = await context.programs();
+    return readShareSource(context, { ...gpg, decrypt: (bytes) => keys.decrypt(bytes) }, source, {
+      signal: context.signal,
+    });
   }
   if (message === undefined) return await context.prompts.secret('Your share', { instead: '--share-file FILE' });
-  const { gpg } = await context.programs();
-  const bytes = await readBounded(resolve(context.cwd, message), 64 << 10);
-  return await openMessage(bytes, { kind: 'gpg', gpg, home, signal: context.signal });
+  return await keys.decrypt(await readBounded(resolve(context.cwd, message), 64 << 10));
 }
 
 function begun(values: Values): {

@@ -4,7 +4,7 @@ import { basename, resolve } from 'node:path';
 import * as v from 'valibot';
 import { custodianHome } from '../../custodian/home.ts';
 import { assertNoIdentity, saveIdentity } from '../../custodian/identity.ts';
-import { groupFingerprint, renderScriptEntry } from '../../custodian/script-entry.ts';
+import { createScriptEntry, renderScriptEntry } from '../../custodian/script-entry.ts';
 import { fileNameOf, personName } from '../../script.ts';
 import { defineCommand, type OptionValues } from '../../../cli/command.ts';
 import type { Context } from '../../../cli/context.ts';
@@ -78,11 +78,7 @@ export const command = defineCommand({
       await rm(publicFile, { force: true });
       throw error;
     });
-    const entry = {
-      name,
-      pgp: { file: `keys/${basename(publicFile)}`, fingerprint: groupFingerprint(identity.pgp) },
-      ssh: { fingerprint: identity.ssh },
-    };
+    const entry = createScriptEntry(identity, basename(publicFile));
     context.output.result({ ...identity, protection: protection.protection, publicFile, home, entry }, () => [
       ...wrapLines(`Created the custodian key of ${name}.`),
       '',

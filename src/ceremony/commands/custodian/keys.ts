@@ -3,7 +3,7 @@ import { resolve } from 'node:path';
 import { custodianHome } from '../../custodian/home.ts';
 import { type CustodianIdentity, loadIdentity } from '../../custodian/identity.ts';
 import type { Context } from '../../../cli/context.ts';
-import { QuorateError } from '../../../core/errors.ts';
+import { isQuorateError, QuorateError } from '../../../core/errors.ts';
 import { readBounded } from '../../../core/files/files.ts';
 import type { UnlockedKey } from '../../../core/openpgp/custodian-key.ts';
 import type { Secret } from '../../../core/secret.ts';
@@ -80,7 +80,12 @@ export async function openCustodianKeys(context: Context, options: KeyOptions = 
       }
       const { gpg } = await context.programs();
       const gpgOptions = { home: options['gnupg-home'], signal: context.signal };
-      return lendTerminal(context, options, () => gpg.decrypt(message, gpgOptions));
+      return lendTerminal(context, options, () => gpg.decrypt(message, gpgOptions)).catch((error: unknown) => {
+        if (identity === undefined || !isQuorateError(error, 'program-missing')) throw error;
+        throw new QuorateError('share-undecryptable', `the message is not for ${identity.name}'s custodian key`, {
+          hint: 'Use the file that was issued to you. For a share that is encrypted to a gpg key or card, install GnuPG.',
+        });
+      });
     },
     sign: async (namespace, bytes) => (await unlockOnce()).sign(namespace, bytes),
     close,

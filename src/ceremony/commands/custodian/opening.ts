@@ -3,9 +3,11 @@ import { isQuorateError } from '../../../core/errors.ts';
 import type { OpenPgp } from '../../../core/openpgp/openpgp.ts';
 import type { Gpg } from '../../../core/programs/gpg.ts';
 import type { Secret } from '../../../core/secret.ts';
+import type { CustodianKeys } from './keys.ts';
 
-/** How a custodian decrypts: with gpg (its agent, its cards), or with a secret key in a file. */
+/** How a custodian decrypts: with their own keys, with gpg (its agent, its cards), or with a secret key in a file. */
 export type Opener =
+  | { readonly kind: 'keys'; readonly keys: CustodianKeys }
   | {
       readonly kind: 'gpg';
       readonly gpg: Gpg;
@@ -22,7 +24,8 @@ export type Opener =
     };
 
 /** Decrypts a message. The caller wipes the result. @throws QuorateError as `Gpg.decrypt`, `OpenPgp.decryptWithKeyFile`. */
-export async function openMessage(message: Uint8Array, opener: Opener): Promise<Secret> {
+async function openMessage(message: Uint8Array, opener: Opener): Promise<Secret> {
+  if (opener.kind === 'keys') return await opener.keys.decrypt(message);
   if (opener.kind === 'gpg') {
     return await opener.gpg.decrypt(message, {
       home: opener.home,
@@ -51,7 +54,7 @@ export async function openShare(message: Uint8Array, opener: Opener): Promise<Sh
   }
 }
 
-/** The server made the text, so its length tells whether it is the only share; a typing error is not to be feared. */
+/** Parses a share of either length, for text that a server wrote or that a roster checks afterwards. */
 export function parseIssued(text: Secret): Share {
   try {
     return parseShare(text);

@@ -1,0 +1,210 @@
+import { resolve } from 'node:path';
+import { custodianHome } from '../../custodian/home.ts';
+import { loadIdentity } from '../../custodian/identity.ts';
+import { countPaperLines, PAPER_LINES } from '../../custodian/paper.ts';
+import { isListed, readStore } from '../../custodian/share-store.ts';
+import { loadRoster } from '../../roster/roster.ts';
+import type { Roster } from '../../roster/schema.ts';
+import { type Share, shareText } from '../../share.ts';
+import { defineCommand, type OptionValues } from '../../../cli/command.ts';
+import type { Context } from '../../../cli/context.ts';
+import { joined } from '../../../core/bytes.ts';
+import { isQuorateError, QuorateError } from '../../../core/errors.ts';
+import { readBounded, readSecretFile } from '../../../core/files/files.ts';
+import { wrapLines } from '../../../core/layout.ts';
+import { isEncryptedTo } from '../../../core/openpgp/custodian-key.ts';
+import { isPgpMessage, messageBytes } from '../../../core/openpgp/message.ts';
+import { Secret } from '../../../core/secret.ts';
+import { decryptOptions, decryptShare } from './decrypt-share.ts';
+import { parseIssued } from './opening.ts';
+import {
+  describeShare,
+  findInRosters,
+  type ListedShare,
+  loadInventory,
+  loadKnownRosters,
+  saveListedShare,
+  STATE_LABELS,
+} from './stored-shares.ts';
+
+const options = {
+  'roster': { value: 'FILE', description: 'a roster that lists the share, besides those of quorate.yaml' },
+  'pgp-key': {
+    value: 'KEYFILE',
+    description: 'encrypt a plaintext share to this public key, not to your custodian key',
+  },
+  ...decryptOptions,
+} as const;
+
+type Values = OptionValues<typeof options>;
+
+interface ReadShare {
+  readonly listed: ListedShare;
+  readonly message: Uint8Array;
+}
+
+/** `quorate custodian add-share`: identifies a share by the rosters, and stores it encrypted. */
+export const command = defineCommand({
+  arguments: [
+    {
+      name: 'FILE',
+      optional: true,
+      description: 'the encrypted share, or a 0600 file with a share or paper copy; a prompt asks otherwise',
+    },
+  ],
+  options,
+  examples: [
+    { command: 'quorate custodian add-share alice-example.pgp', text: 'the file that a ceremony issued to you' },
+    { command: 'quorate custodian add-share', text: 'type a paper copy back, hidden, line by line' },
+  ],
+  async run(context, values, [file]) {
+    const named = values.roster === undefined ? [] : [await loadRoster(resolve(context.cwd, values.roster))];
+    const rosters = [...(await loadKnownRosters(context)), ...named];
+    if (rosters.length === 0) {
+      throw new QuorateError('usage', 'there is no roster by which to identify the share', {
+        hint: 'Run this in the folder of quorate.yaml, or give --roster FILE.',
+      });
+    }
+    const { listed, message } = await readShare(context, values, file, rosters);
+    const stored = await saveListedShare(custodianHome(context.env), listed, message);
+    const { id, state = 'unknown' } =
+      (await loadInventory(context)).shares.find((one) => one.file === stored.file) ?? {};
+    const { cluster, generation, holder } = stored;
+    context.output.result({ id, cluster, generation, holder, state, file: stored.file }, () =>
+      wrapLines(`Stored ${describeShare(stored)} (${STATE_LABELS[state]}).`),
+    );
+    return undefined;
+  },
+});
+
+async function readShare(
+  context: Context,
+  values: Values,
+  file: string | undefined,
+  rosters: readonly Roster[],
+): Promise<ReadShare> {
+  const given = file === undefined ? undefined : await readShareFile(resolve(context.cwd, file));
+  try {
+    const message = given?.expose((bytes) => (isPgpMessage(bytes) ? messageBytes(bytes) : undefined));
+    if (message !== undefined) {
+      const share = await decryptShare(context, values, message);
+      return await withShare(share, () => Promise.resolve({ listed: identify(rosters, share), message }));
+    }
+    // Before the prompt: nobody should type a share that cannot be stored.
+    const publicKey = await readOwnPublicKey(context, values);
+    const share = given === undefined ? await askShare(context) : parseIssued(given);
+    return await withShare(share, async () => {
+      const listed = identify(rosters, share);
+      return {
+        listed,
+        message: (await findCopy(context, listed, publicKey)) ?? (await encrypt(context, share, publicKey)),
+      };
+    });
+  } finally {
+    given?.wipe();
+  }
+}
+
+const withShare = <T>(share: Share, use: () => Promise<T>): Promise<T> =>
+  Promise.resolve()
+    .then(use)
+    .finally(() => {
+      share.bytes.wipe();
+    });
+
+/** Only an encrypted share may be in a file that others can read. */
+async function readShareFile(path: string): Promise<Secret> {
+  return readSecretFile(path, { form: 'bytes' }).catch(async (error: unknown) => {
+    if (!isQuorateError(error, 'file-mode')) throw error;
+    const bytes = await readBounded(path);
+    try {
+      if (isPgpMessage(bytes)) return new Secret(bytes);
+    } finally {
+      bytes.fill(0);
+    }
+    throw error;
+  });
+}
+
+function identify(rosters: readonly Roster[], share: Share): ListedShare {
+  const listed = findInRosters(rosters, share);
+  if (listed !== undefined) return listed;
+  throw new QuorateError('share-unknown', 'no roster lists this share, so it was not stored', {
+    hint: "Pull the current roster, or give the roster.yaml of the share's ceremony with --roster.",
+  });
+}
+
+async function readOwnPublicKey(context: Context, values: Values): Promise<Uint8Array> {
+  const file = values['pgp-key'] ?? (await loadIdentity(custodianHome(context.env)))?.publicKeyFile;
+  if (file !== undefined) return readBounded(resolve(context.cwd, file));
+  throw new QuorateError('key-unusable', 'there is no key to encrypt the share to', {
+    hint: 'Create one with `quorate custodian init`, or name your OpenPGP public key with --pgp-key.',
+  });
+}
+
+/** Finds the same share, already stored for this key: encrypting it again would list it twice. */
+async function findCopy(
+  context: Context,
+  { facts }: ListedShare,
+  publicKey: Uint8Array,
+): Promise<Uint8Array | undefined> {
+  const { entries } = await readStore(custodianHome(context.env));
+  for (const { file } of entries.filter((entry) => isListed(entry, [facts]))) {
+    const message = await readBounded(file);
+    if (await isEncryptedTo(message, publicKey)) return message;
+  }
+  return undefined;
+}
+
+/** Encrypts the share's hexadecimal text, as the servers do. */
+async function encrypt(context: Context, share: Share, publicKey: Uint8Array): Promise<Uint8Array> {
+  const openpgp = await context.openpgp();
+  const key = await openpgp.checkPublicKey(publicKey, { now: new Date(), minimumValidityDays: 0 });
+  const text = shareText(share);
+  try {
+    return messageBytes(Buffer.from(await text.expose((bytes) => openpgp.encryptToKey(bytes, key))));
+  } finally {
+    text.wipe();
+  }
+}
+
+/** Asks for a paper copy line by line, and again for a mistyped line. The first answer may be a whole share instead. */
+async function askShare({ prompts, output }: Context): Promise<Share> {
+  let accepted: Uint8Array = new Uint8Array();
+  try {
+    for (let lines = 0; lines < PAPER_LINES;) {
+      const question =
+        lines === 0
+          ? 'Your share, or line 1 of its paper copy (hidden)'
+          : `Line ${lines + 1}, with its checksum (hidden)`;
+      const answer = await prompts.secret(question, { instead: 'FILE' });
+      const typed = answer.expose((bytes) => joined([accepted, bytes, Uint8Array.of(0x0a)]));
+      try {
+        const correct = countPaperLines(typed);
+        if (correct === undefined && lines === 0) return parseIssued(answer);
+        if (correct === lines + 1 || correct === PAPER_LINES) {
+          accepted.fill(0);
+          accepted = typed.slice();
+          lines = correct;
+        } else {
+          output.say(`  Line ${(correct ?? lines) + 1} does not match its checksum. Type it again.`);
+        }
+      } catch (error) {
+        if (!isQuorateError(error, 'share-invalid')) throw error;
+        for (const line of wrapLines(`Not accepted: ${error.message}.`, 80, '  ')) output.say(line);
+        output.say('  A line of a paper copy ends with its checksum, in parentheses.');
+      } finally {
+        answer.wipe();
+        typed.fill(0);
+      }
+    }
+    const text = new Secret(accepted);
+    try {
+      return parseIssued(text);
+    } finally {
+      text.wipe();
+    }
+  } finally {
+    accepted.fill(0);
+  }
+}

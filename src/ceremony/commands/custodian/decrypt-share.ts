@@ -1,0 +1,57 @@
+import { resolve } from 'node:path';
+import type { StoreEntry } from '../../custodian/share-store.ts';
+import { hasFingerprint, type Share } from '../../share.ts';
+import type { OptionValues } from '../../../cli/command.ts';
+import type { Context } from '../../../cli/context.ts';
+import { QuorateError } from '../../../core/errors.ts';
+import { readSecretFile } from '../../../core/files/files.ts';
+import { openCustodianKeys } from './keys.ts';
+import { type Opener, openShare } from './opening.ts';
+import { passphraseOptions, readPassphraseOption } from './passphrase-options.ts';
+
+const MAX_KEY_BYTES = 256 << 10;
+
+export const decryptOptions = {
+  ...passphraseOptions,
+  'key': { value: 'FILE', description: 'decrypt with the OpenPGP secret key in this file, without gpg' },
+  'gnupg-home': { value: 'DIR', description: "another GnuPG home than the user's own" },
+} as const;
+
+type Values = OptionValues<typeof decryptOptions>;
+
+/**
+ * Decrypts a share with the key that the options name, else with the custodian key or gpg. The caller wipes it.
+ * @param stored the description that the share must match, if it is from the store.
+ */
+export async function decryptShare(
+  context: Context,
+  values: Values,
+  message: Uint8Array,
+  stored?: StoreEntry,
+): Promise<Share> {
+  const opener = await createOpener(context, values);
+  const share = await openShare(message, opener).finally(() => {
+    if (opener.kind === 'file') opener.key.wipe();
+    if (opener.kind === 'keys') opener.keys.close();
+  });
+  if (stored === undefined || stored.fingerprints.every((one) => hasFingerprint(share, one))) return share;
+  share.bytes.wipe();
+  throw new QuorateError('share-invalid', `${stored.file} is not the share that its description says`, {
+    hint: 'Restore the folder from your backup.',
+  });
+}
+
+async function createOpener(context: Context, values: Values): Promise<Opener> {
+  if (values.key === undefined) {
+    return { kind: 'keys', keys: await openCustodianKeys(context, { ...values, quietsTerminal: false }) };
+  }
+  if (values['gnupg-home'] !== undefined) throw new QuorateError('usage', '--key and --gnupg-home exclude each other');
+  return {
+    kind: 'file',
+    openpgp: await context.openpgp(),
+    key: await readSecretFile(resolve(context.cwd, values.key), { limit: MAX_KEY_BYTES, form: 'bytes' }),
+    passphrase: async () =>
+      (await readPassphraseOption(context.cwd, values)) ??
+      context.prompts.secret('Passphrase of the key file', { instead: '--passphrase-file FILE' }),
+  };
+}

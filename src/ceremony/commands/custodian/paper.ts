@@ -1,0 +1,49 @@
+import { existsSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { renderPaper } from '../../custodian/paper.ts';
+import { defineCommand } from '../../../cli/command.ts';
+import { QuorateError } from '../../../core/errors.ts';
+import { fillExclusive, readBounded } from '../../../core/files/files.ts';
+import { wrapLines } from '../../../core/layout.ts';
+import { decryptOptions, decryptShare } from './decrypt-share.ts';
+import { choiceOptions, pickStoredShare } from './stored-shares.ts';
+
+/** `quorate custodian paper`: writes a stored share in plaintext, with checksums, for printing. */
+export const command = defineCommand({
+  options: {
+    output: { value: 'FILE', description: 'the new file, readable by you alone; required' },
+    ...choiceOptions,
+    ...decryptOptions,
+  },
+  examples: [
+    { command: 'quorate custodian paper --output share.txt', text: 'your live share; print the file, then delete it' },
+  ],
+  async run(context, values) {
+    const { output } = values;
+    if (output === undefined) {
+      throw new QuorateError('usage', 'a paper copy needs --output FILE', {
+        hint: 'It contains the share in plaintext, so it is never shown. Name a new file on an encrypted disk.',
+      });
+    }
+    const file = resolve(context.cwd, output);
+    if (existsSync(file)) {
+      throw new QuorateError('file-exists', `${output} already exists`, { hint: 'Name a new file with --output.' });
+    }
+    const stored = await pickStoredShare(context, values);
+    const share = await decryptShare(context, values, await readBounded(stored.file), stored);
+    const sheet = renderPaper(share.bytes, stored);
+    try {
+      await fillExclusive(file, (handle) => sheet.expose((bytes) => handle.writeFile(bytes)));
+    } finally {
+      sheet.wipe();
+      share.bytes.wipe();
+    }
+    const { id, cluster, generation, holder, state } = stored;
+    context.output.result({ id, cluster, generation, holder, state, file }, () =>
+      wrapLines(
+        `Wrote ${output}, which contains the share in plaintext. Copy it by hand or print it on a printer that keeps no jobs, then delete the file.`,
+      ),
+    );
+    return undefined;
+  },
+});

@@ -1,0 +1,47 @@
+import { custodianHome } from '../../custodian/home.ts';
+import type { EvaluatedShare } from '../../custodian/share-state.ts';
+import { defineCommand } from '../../../cli/command.ts';
+import { EXIT } from '../../../core/errors.ts';
+import { fittedTable, wrapLines } from '../../../core/layout.ts';
+import { loadInventory, STATE_LABELS } from './stored-shares.ts';
+
+/** `quorate custodian shares`: lists the stored shares and their states, without decrypting any. */
+export const command = defineCommand({
+  options: {},
+  examples: [
+    { command: 'quorate custodian shares', text: 'in the folder of quorate.yaml, whose rosters say which is live' },
+  ],
+  async run(context) {
+    const { output } = context;
+    const inventory = await loadInventory(context);
+    const shares = inventory.shares.toSorted(
+      (a, b) => a.cluster.localeCompare(b.cluster) || b.generation - a.generation,
+    );
+    const { damaged } = inventory;
+    output.result({ home: custodianHome(context.env), shares: shares.map(toJson), damaged }, (width) => {
+      if (shares.length === 0) return ['No shares are stored. Add one with `quorate custodian add-share FILE`.'];
+      const rows = shares.map(({ cluster, generation, state, holder, id }) => [
+        cluster,
+        generation.toString(),
+        state === 'live' ? output.paint.good('live') : STATE_LABELS[state],
+        holder,
+        id,
+      ]);
+      return [
+        ...fittedTable(rows, ['cluster', 'generation', 'state', 'holder', 'id'], width),
+        ...shares.flatMap(({ id, reason }) =>
+          reason === undefined ? [] : ['', ...wrapLines(`The state of ${id} is unknown: ${reason}`)],
+        ),
+      ];
+    });
+    for (const file of damaged) {
+      output.warn(`${file} or its description is damaged. Restore both from your backup, or add the share again.`);
+    }
+    return damaged.length === 0 ? EXIT.done : EXIT.unverified;
+  },
+});
+
+function toJson(share: EvaluatedShare): Record<string, unknown> {
+  const { id, cluster, generation, holder, ceremony = null, state, reason = null, storedAt, file } = share;
+  return { id, cluster, generation, holder, ceremony, state, reason, storedAt, file };
+}

@@ -1,0 +1,59 @@
+import { QuorateError } from '../../core/errors.ts';
+import type { EvaluatedShare, Inventory } from './share-state.ts';
+import { isListed } from './share-store.ts';
+
+export interface ShareChoice {
+  readonly cluster?: string | undefined;
+  /** Without it, and without an ID, the live share is meant. */
+  readonly generation?: number | undefined;
+  readonly id?: string | undefined;
+}
+
+const LIST_HINT = '`quorate custodian shares` lists your shares and their IDs.';
+
+/**
+ * Picks one stored share, and never guesses between two.
+ * @throws QuorateError `share-not-stored`; `usage` when the choice fits several.
+ */
+export function chooseShare({ shares, damaged }: Inventory, { cluster, generation, id }: ShareChoice): EvaluatedShare {
+  const ofCluster = shares.filter((one) => (cluster ?? one.cluster) === one.cluster && (id ?? one.id) === one.id);
+  const clusters = [...new Set(ofCluster.map((one) => one.cluster))];
+  if (clusters.length > 1) {
+    throw new QuorateError('usage', `you have shares of several clusters: ${clusters.join(', ')}`, {
+      hint: 'Name one with --cluster.',
+    });
+  }
+  const fitting = ofCluster.filter((one) => {
+    if (generation === undefined) return id !== undefined || one.state === 'live';
+    return one.generation === generation && (id !== undefined || one.state !== 'void');
+  });
+  // The same share may be stored twice, after a restore from paper: the later copy is encrypted to the later key.
+  const latest = fitting.at(-1);
+  if (latest === undefined) throw notStored(ofCluster, generation, damaged);
+  const fingerprints = latest.fingerprints.map((fingerprint) => ({ fingerprint }));
+  if (fitting.every((one) => isListed(one, fingerprints))) return latest;
+  throw new QuorateError('usage', `${fitting.length} different shares of ${latest.cluster} fit`, {
+    hint: `Name one with --id. ${LIST_HINT}`,
+  });
+}
+
+function notStored(
+  ofCluster: readonly EvaluatedShare[],
+  generation: number | undefined,
+  damaged: readonly string[],
+): QuorateError {
+  const damage = damaged.length === 0 ? '' : ` Damaged, and ignored: ${damaged.join(', ')}.`;
+  const error = (message: string, hint: string): QuorateError =>
+    new QuorateError('share-not-stored', message, { hint: `${hint}${damage}` });
+  const add = 'Add your share with `quorate custodian add-share FILE`.';
+  const latest = ofCluster.at(-1);
+  if (latest === undefined) return error('no such share is stored on this machine', `${LIST_HINT} ${add}`);
+  if (generation !== undefined) {
+    return error(`no usable share of generation ${generation} of ${latest.cluster} is stored`, `${LIST_HINT} ${add}`);
+  }
+  const cause = latest.reason === undefined ? `is ${latest.state}.` : `has an unknown state: ${latest.reason}`;
+  return error(
+    `no stored share of ${latest.cluster} is known to be live`,
+    `The latest, of generation ${latest.generation}, ${cause} To use it anyway, give --id ${latest.id}.`,
+  );
+}

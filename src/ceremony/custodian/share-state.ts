@@ -1,0 +1,106 @@
+import { lastProved } from '../roster/roster.ts';
+import type { Roster } from '../roster/schema.ts';
+import { isListed, type MarkedRoster, readMarkedRoster, readStore, type StoreEntry } from './share-store.ts';
+
+/** `pending`: issued by a ceremony that is not known to have completed. `void`: issued, and never in effect. */
+export type ShareState = 'live' | 'old' | 'pending' | 'void' | 'unknown';
+
+interface Evaluation {
+  readonly state: ShareState;
+  /** Why the state is unknown, and how to find it out. */
+  readonly reason?: string;
+}
+
+export type EvaluatedShare = StoreEntry & Evaluation;
+
+export interface Inventory {
+  /** In the order in which they were stored. */
+  readonly shares: readonly EvaluatedShare[];
+  readonly damaged: readonly string[];
+}
+
+/** Lists the stored shares with their states. @param reviewed the rosters that quorate.yaml names. */
+export async function takeInventory(home: string, reviewed: readonly Roster[]): Promise<Inventory> {
+  const { entries, damaged } = await readStore(home);
+  const shares: EvaluatedShare[] = [];
+  for (const entry of entries) {
+    const own = reviewed.find(({ cluster }) => cluster === entry.cluster);
+    const marked = await readMarkedRoster(home, entry.cluster);
+    shares.push({ ...entry, ...evaluate(entry, entries, own, marked) });
+  }
+  return { shares, damaged };
+}
+
+function evaluate(
+  entry: StoreEntry,
+  entries: readonly StoreEntry[],
+  reviewed: Roster | undefined,
+  marked: MarkedRoster | undefined,
+): Evaluation {
+  if (reviewed !== undefined && marked !== undefined) {
+    const roster = chooseRoster(reviewed, marked);
+    if (roster !== undefined) return evaluateByRoster(entry, entries, roster);
+    return unknown('the reviewed roster and the last ceremony that you joined disagree. Pull the current roster.');
+  }
+  const roster = reviewed ?? marked?.roster;
+  if (roster !== undefined) return evaluateByRoster(entry, entries, roster);
+  return unknown('there is no roster. Run this in the folder of quorate.yaml, or give --config.');
+}
+
+/** Returns the roster that is in effect; undefined when the two contradict each other. */
+function chooseRoster(reviewed: Roster, { roster: marked, markedAt }: MarkedRoster): Roster | undefined {
+  if (hasSameShares(marked.shares, reviewed.shares)) return reviewed;
+  if (hasSameShares(marked.previous ?? [], reviewed.shares)) return marked;
+  // The reviewed roster is a later generation, or that of a new cluster with this name. If its shares are older than the
+  // mark, a snapshot was restored or the cluster was initialised again since.
+  return lastProved(reviewed) > Date.parse(markedAt) ? reviewed : undefined;
+}
+
+function evaluateByRoster(entry: StoreEntry, entries: readonly StoreEntry[], roster: Roster): Evaluation {
+  const previous = roster.previous ?? [];
+  if (isListed(entry, roster.shares)) return { state: 'live' };
+  if (isListed(entry, previous)) return { state: 'old' };
+  if (entry.inEffectAt !== undefined) {
+    return Date.parse(entry.inEffectAt) < firstProved(roster)
+      ? { state: 'old' }
+      : unknown('a newer roster lists it. Pull the current roster.');
+  }
+  if (entry.generation > roster.generation) {
+    return Date.parse(entry.storedAt) > firstProved(roster)
+      ? { state: 'pending' }
+      : unknown('it is older than the roster, which does not list it. The cluster may have been initialised again.');
+  }
+  const peers =
+    entry.generation === roster.generation
+      ? roster.shares
+      : previous.filter(({ generation }) => generation === entry.generation);
+  // Fingerprints with different salts cannot be compared without the share.
+  if (peers.some(({ x }) => x === entry.x)) {
+    return unknown(`the roster may list it with another salt. To find out: quorate custodian add-share ${entry.file}`);
+  }
+  const isBeforeRoster = Date.parse(entry.storedAt) < lastProved(roster);
+  // Proof that the share is from this cluster's history, and not from another cluster that had its name.
+  const isSameHistory = entries.some(
+    (other) =>
+      isListed(other, [...roster.shares, ...previous]) &&
+      ((other.ceremony !== undefined && other.ceremony === entry.ceremony) ||
+        (other.generation < entry.generation && other.storedAt < entry.storedAt && isBeforeRoster)),
+  );
+  const isComplete = peers.length > 0 && (roster.unlisted ?? 0) === 0;
+  return isSameHistory && isComplete
+    ? { state: 'void' }
+    : unknown('the roster does not list it. It is void, or from another cluster that had this name.');
+}
+
+const unknown = (reason: string): Evaluation => ({ state: 'unknown', reason });
+
+type Listed = readonly { readonly fingerprint: { readonly sha256: string } }[];
+
+const hasSameShares = (a: Listed, b: Listed): boolean =>
+  a.some((one) => b.some(({ fingerprint }) => fingerprint.sha256 === one.fingerprint.sha256));
+
+/** Returns the oldest proof of the current shares, in milliseconds since 1970; 0 when all are only claimed. */
+function firstProved({ shares }: Roster): number {
+  const times = shares.flatMap(({ 'proved-at': time }) => (time === undefined ? [] : [Date.parse(time)]));
+  return times.length === 0 ? 0 : Math.min(...times);
+}

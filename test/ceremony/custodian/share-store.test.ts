@@ -1,0 +1,188 @@
+import { readFile, stat, writeFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { chooseShare } from '../../../src/ceremony/custodian/choose-share.ts';
+import { custodianHome } from '../../../src/ceremony/custodian/home.ts';
+import { takeInventory } from '../../../src/ceremony/custodian/share-state.ts';
+import {
+  findShare,
+  markListedShares,
+  markLive,
+  readStore,
+  saveShare,
+  type StoredShare,
+} from '../../../src/ceremony/custodian/share-store.ts';
+import { nextGeneration } from '../../../src/ceremony/roster/roster.ts';
+import type { Roster, RosterEntry } from '../../../src/ceremony/roster/schema.ts';
+import { temporaryFolder } from '../../support/cluster.ts';
+
+const CLUSTER = 'prod-eu/team/a';
+const HOLDER = 'Alice Example';
+let home: string;
+
+beforeEach(async () => {
+  home = join(await temporaryFolder(), 'custodian');
+  vi.useFakeTimers({ toFake: ['Date'], now: Date.parse('2027-01-01T00:00:00Z') });
+});
+
+afterEach(() => {
+  vi.useRealTimers();
+});
+
+function passDay(): string {
+  vi.setSystemTime(Date.now() + 86_400_000);
+  return new Date().toISOString();
+}
+
+const fingerprintOf = (x: string, salt = x) => ({ salt: salt.repeat(16), sha256: `${salt}${x}`.repeat(16) });
+
+function save(generation: number, x: string, more: Partial<StoredShare> = {}): Promise<StoredShare> {
+  passDay();
+  const share = { cluster: CLUSTER, generation, holder: HOLDER, x, fingerprint: fingerprintOf(x), ...more };
+  return saveShare(home, share, Buffer.from(`message ${x}`));
+}
+
+const entry = (x: string): RosterEntry => ({
+  'holder': HOLDER,
+  x,
+  'fingerprint': fingerprintOf(x),
+  'status': 'proved',
+  'proved-at': passDay(),
+});
+const initialise = (x: string): Roster => ({
+  cluster: CLUSTER,
+  generation: 1,
+  threshold: 1,
+  seal: 'shamir',
+  shares: [entry(x)],
+});
+const rotate = (roster: Roster, x: string): Roster => nextGeneration(roster, [entry(x)], { threshold: 1 });
+const states = async (...reviewed: Roster[]): Promise<string[]> =>
+  (await takeInventory(home, reviewed)).shares.map(({ state }) => state);
+
+it.each([
+  [{ QUORATE_CUSTODIAN_HOME: '/a', XDG_DATA_HOME: '/b' }, '/a'],
+  [{ XDG_DATA_HOME: '/b', HOME: '/c' }, '/b/quorate/custodian'],
+  [{ QUORATE_CUSTODIAN_HOME: '', XDG_DATA_HOME: 'relative', HOME: '/c' }, '/c/.local/share/quorate/custodian'],
+])('finds the home in %j', (env, folder) => {
+  expect(custodianHome(env)).toBe(folder);
+});
+
+describe('saving', () => {
+  it('is private and idempotent', async () => {
+    const { file } = await save(1, '01');
+    const before = await readStore(home);
+    await save(1, '01');
+    expect(await readStore(home)).toEqual(before);
+    const modes = await Promise.all([home, dirname(file), file].map(async (path) => (await stat(path)).mode & 0o777));
+    expect(modes).toEqual([0o700, 0o700, 0o600]);
+  });
+
+  it('keeps two shares of one generation', async () => {
+    const [first] = [await save(1, '01'), await save(1, '02')];
+    const found = await findShare(home, initialise('01'), HOLDER);
+    expect(found?.file).toBe(first.file);
+    expect(await readFile(first.file, 'utf8')).toBe('message 01');
+    expect(await findShare(home, initialise('03'), HOLDER)).toBeUndefined();
+    expect(await findShare(home, initialise('01'), 'Bo Example')).toBeUndefined();
+  });
+
+  it('finds a share by each of its proofs', async () => {
+    await save(1, '01');
+    await save(1, '01', { fingerprint: fingerprintOf('01', 'aa') });
+    expect(await states(initialise('01'))).toEqual(['live']);
+  });
+
+  it('reports a damaged message, and repairs it', async () => {
+    const { file } = await save(1, '01');
+    await writeFile(file, 'message');
+    expect(await readStore(home)).toEqual({ entries: [], damaged: [file] });
+    await save(1, '01');
+    expect(await states(initialise('01'))).toEqual(['live']);
+  });
+});
+
+describe('states', () => {
+  it('follow a rotation that needs two attempts', async () => {
+    await save(1, '01');
+    const first = initialise('01');
+    await save(2, '02');
+    await save(2, '03');
+    expect(await states(first)).toEqual(['live', 'pending', 'pending']);
+    const second = rotate(first, '03');
+    expect(await states(second)).toEqual(['old', 'void', 'live']);
+    await markLive(home, second);
+    expect(await states(first)).toEqual(['old', 'void', 'live']);
+    expect(await states()).toEqual(['old', 'void', 'live']);
+    expect(await states(rotate(second, '04'))).toEqual(['old', 'void', 'old']);
+  });
+
+  it('are unknown without a roster, and with another salt', async () => {
+    await save(1, '01', { fingerprint: fingerprintOf('01', 'aa') });
+    expect(await states()).toEqual(['unknown']);
+    expect(await states(initialise('01'))).toEqual(['unknown']);
+  });
+
+  it('never call the share of an earlier cluster with this name void', async () => {
+    await save(1, '01');
+    const earlier = initialise('01');
+    await markLive(home, earlier);
+    await save(2, '02');
+    await save(1, '03');
+    const later = initialise('03');
+    expect(await states(later)).toEqual(['old', 'unknown', 'live']);
+    await markLive(home, later);
+    expect(await states(earlier)).toEqual(['unknown', 'unknown', 'unknown']);
+  });
+
+  it('never call the share of a later cluster with this name void', async () => {
+    await save(1, '01');
+    const stale = rotate(initialise('01'), '02');
+    await save(2, '03');
+    expect(await states(stale)).toEqual(['old', 'unknown']);
+  });
+
+  it('are unknown when a restored snapshot contradicts the reviewed roster', async () => {
+    await save(1, '01');
+    const first = initialise('01');
+    const second = rotate(first, '02');
+    passDay();
+    await markLive(home, first);
+    expect(await states(second)).toEqual(['unknown']);
+  });
+
+  it('do not call a share old that a newer roster lists', async () => {
+    const first = initialise('01');
+    await save(2, '02');
+    await markListedShares(home, rotate(first, '02'));
+    expect(await states(first)).toEqual(['unknown']);
+  });
+});
+
+describe('choosing', () => {
+  it('takes the live share, or that of a generation, and never a void one', async () => {
+    await save(1, '01');
+    const first = initialise('01');
+    await save(2, '03');
+    await save(2, '02');
+    const pending = await takeInventory(home, [first]);
+    expect(() => chooseShare(pending, { generation: 2 })).toThrow('2 different shares');
+    const inventory = await takeInventory(home, [rotate(first, '03')]);
+    expect([{}, { generation: 1 }, { generation: 2 }].map((one) => chooseShare(inventory, one).x)).toEqual([
+      '03',
+      '01',
+      '03',
+    ]);
+  });
+
+  it('does not guess', async () => {
+    await save(1, '01');
+    const inventory = await takeInventory(home, []);
+    expect(() => chooseShare(inventory, {})).toThrow('known to be live');
+    expect(chooseShare(inventory, { id: inventory.shares[0]?.id }).x).toBe('01');
+    await save(1, '02', { cluster: 'staging' });
+    const both = await takeInventory(home, [initialise('01')]);
+    expect(() => chooseShare(both, {})).toThrow('several clusters');
+    expect(chooseShare(both, { cluster: CLUSTER }).x).toBe('01');
+  });
+});
