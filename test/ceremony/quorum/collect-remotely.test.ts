@@ -137,7 +137,7 @@ describe('shares of remote custodians', () => {
     const operation = new FakeOperation({ knowsShares: false, faults: ['request lost'] });
     const outcome = collect(operation, [0, 0, 1]);
     expect(await outcome.collected).toMatchObject({ kind: 'complete' });
-    expect(outcome.invitations.map(({ task }) => task.nonce)).toEqual(['nonce-1', 'nonce-2']);
+    expect(outcome.invitations.map(({ task }) => task.nonce)).toEqual(['a-nonce-1', 'a-nonce-2']);
   });
 
   it('stop when the leader changes, the operation is gone, or nobody hands in a receipt', async () => {

@@ -24,7 +24,7 @@ describe('shares of people in the room', () => {
     const operation = new FakeOperation();
     const outcome = collect(operation, ['01', '02', '03']);
     expect(await outcome.collected).toEqual({ kind: 'complete', made: { encoded: 'made' }, givers: ['x 01', 'x 02'] });
-    expect(operation.sent).toEqual(['01 nonce-1', '02 nonce-1']);
+    expect(operation.sent).toEqual(['01 a-nonce-1', '02 a-nonce-1']);
     expect(accepted(outcome)).toEqual(['01', '02']);
     expect(operation.shares.map(({ bytes }) => bytes.wiped)).toEqual([true, true]);
   });
@@ -63,7 +63,7 @@ describe('shares of people in the room', () => {
     // The only share has no x.
     const outcome = collect(operation, ['', null]);
     expect(await codeOf(outcome.collected)).toBe('ceremony-interrupted');
-    expect(operation.sent).toEqual(['00 nonce-1']);
+    expect(operation.sent).toEqual(['00 a-nonce-1']);
     expect(outcome.refused).toEqual(['server-timeout']);
   });
 
@@ -93,7 +93,7 @@ describe('shares of people in the room', () => {
         },
       ]);
       expect(await codeOf(outcome.collected)).toBe('leader-changed');
-      expect(operation.sent).toEqual(['01 nonce-1']);
+      expect(operation.sent).toEqual(['01 a-nonce-1']);
     }
     const lost = new FakeOperation({ faults: [{ kind: 'gone' }] });
     expect(await codeOf(collect(lost, ['01']).collected)).toBe('leader-changed');
@@ -107,7 +107,7 @@ describe('shares of people in the room', () => {
     };
     const outcome = collect(operation, ['01', others, '02']);
     expect(await outcome.collected).toMatchObject({ kind: 'complete' });
-    expect(operation.sent).toEqual(['01 nonce-1', '02 nonce-1']);
+    expect(operation.sent).toEqual(['01 a-nonce-1', '02 a-nonce-1']);
     expect(outcome.said.join()).toContain('That one was not sent');
   });
 
@@ -129,7 +129,7 @@ describe('shares that a server does not know again', () => {
     const operation = new FakeOperation({ knowsShares: false });
     operation.take('05');
     expect(await collect(operation, ['01', '02']).collected).toMatchObject({ kind: 'complete' });
-    expect(operation.sent).toEqual(['01 nonce-2', '02 nonce-2']);
+    expect(operation.sent).toEqual(['01 a-nonce-2', '02 a-nonce-2']);
   });
 });
 

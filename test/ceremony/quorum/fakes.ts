@@ -19,7 +19,7 @@ export class FakeOperation implements QuorumOperation {
   readonly shares: Share[] = [];
   readonly faults: (Fault | undefined)[];
   leads = true;
-  nonce = 'nonce-1';
+  nonce = 'a-nonce-1';
   state: QuorumStatus['state'] = 'collecting';
   counted: string[] = [];
   readonly required: number;
@@ -77,7 +77,7 @@ export class FakeOperation implements QuorumOperation {
 
   cancel(nonce: string): Promise<void> {
     if (nonce === this.nonce) {
-      this.nonce = `nonce-${Number(nonce.slice('nonce-'.length)) + 1}`;
+      this.nonce = `a-nonce-${Number(nonce.slice('a-nonce-'.length)) + 1}`;
       this.counted = [];
     }
     return Promise.resolve();

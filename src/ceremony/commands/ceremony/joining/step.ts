@@ -12,7 +12,7 @@ import { lookAtTask } from '../../../remote/joining/looking.ts';
 import { compareCluster, joinedNamespace, type Joining } from '../../../remote/joining/surroundings.ts';
 import { type ReceiptBody, receiptBytes } from '../../../remote/receipt.ts';
 import type { Share } from '../../../share.ts';
-import { parseIssued } from '../../custodian/opening.ts';
+import { openShare } from '../../custodian/opening.ts';
 import { ceremonyPlace, refuseOtherNamespace, refuseWithoutSeal } from '../place.ts';
 import type { CustodianLogin } from './login.ts';
 import type { WantedShare } from './own-share.ts';
@@ -108,15 +108,12 @@ async function proveShare(
   { onNewShare }: StepOptions,
 ): Promise<ReceiptBody> {
   const message = new Uint8Array(Buffer.from(ciphertext, 'base64'));
-  const text = await keys.decrypt(message);
+  const share = await openShare(message, { kind: 'keys', keys });
   let body: ReceiptBody;
-  let share: Share | undefined;
   try {
-    share = parseIssued(text);
     body = proofOf(joining, share, message, await giveRemotely(joining, share));
   } finally {
-    text.wipe();
-    share?.bytes.wipe();
+    share.bytes.wipe();
   }
   const { generation, ceremony } = joining.invitation;
   const fingerprint = { salt: body.proof?.salt ?? '', sha256: body.fingerprint.slice('sha256:'.length) };
