@@ -2,10 +2,11 @@ import { defined } from '../../core/defined.ts';
 import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { constants, existsSync } from 'node:fs';
-import { access, chmod, open, readFile, realpath, rename, rm, stat } from 'node:fs/promises';
-import { isAbsolute, join } from 'node:path';
+import { access, chmod, mkdtemp, open, readFile, realpath, rename, rm, stat } from 'node:fs/promises';
+import { dirname, isAbsolute, join } from 'node:path';
 import { PACKAGE_FOLDER } from '../../core/build.ts';
 import { QuorateError } from '../../core/errors.ts';
+import { ADDON_VERDICTS, CHECK_ADDON } from './packed.ts';
 
 /** The name of the plugin's file, in a package as in a plugin folder. */
 export const PLUGIN_FILE = 'quorate-kms';
@@ -14,7 +15,7 @@ const NODE_MARK = '@NODE@';
 const TEMPLATE = join(PACKAGE_FOLDER, 'dist', 'kms', PLUGIN_FILE);
 const OTHERS_WRITE = 0o022;
 const EVERYBODY_ENTERS = 0o001;
-/** ms for the first words of a plugin that nobody launched. */
+/** ms for the plugin to start and load its addon. */
 const TRIAL_TIMEOUT = 30_000;
 /** sh takes the path between single quotes, and the script is one line. */
 const PLAIN_PATH = /^[\w@%+=:,./ -]+$/;
@@ -44,7 +45,7 @@ export interface Installed {
 /**
  * Puts the plugin into a server's plugin folder: one file, mode 0755, that runs on exactly `node`.
  * @throws QuorateError `program-missing` (this installation has no plugin, or there is no such Node), `program-failed`
- *   (that Node does not run it), `file-missing` (folder), `file-mode` (others can write the folder), `file-exists`
+ *   (that Node does not run it, or cannot load its addon), `file-missing` (folder), `file-mode` (others can write the folder), `file-exists`
  *   (another file without `replace`), `usage`.
  */
 export async function installPlugin({
@@ -62,6 +63,7 @@ export async function installPlugin({
   const result = { path, sha256, node, ...defined({ closed }) };
   if (there !== undefined && Buffer.compare(there, text) === 0) {
     await chmod(path, 0o755);
+    await tryOut(path, node);
     return { ...result, unchanged: true };
   }
   if (existsSync(path) && !replace) {
@@ -71,9 +73,7 @@ export async function installPlugin({
   }
   const temporary = `${path}.${process.pid}.new`;
   const file = await open(temporary, constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL, 0o755).catch(() => {
-    throw new QuorateError('file-invalid', `cannot write to ${folder}`, {
-      hint: 'Run the command as the owner of the folder, who should be root.',
-    });
+    throw describeUnwritable(folder);
   });
   try {
     await file.writeFile(text);
@@ -91,14 +91,29 @@ export async function installPlugin({
   return { ...result, unchanged: false };
 }
 
-/** Has the file run on its Node: not launched by a server, it ends with 1 and says so as a line of the server's log. */
-async function tryOut(path: string, node: string): Promise<void> {
-  const said = await new Promise<string>((resolve) => {
-    execFile(path, { env: {}, timeout: TRIAL_TIMEOUT }, (error, _stdout, stderr) => {
-      resolve(error?.code === 1 ? stderr : (error?.message ?? ''));
-    });
+function describeUnwritable(folder: string): QuorateError {
+  return new QuorateError('file-invalid', `cannot write to ${folder}`, {
+    hint: 'Run the command as the owner of the folder, who should be root.',
   });
-  if (said.includes('"@level":"error"')) return;
+}
+
+/** Runs the file on its Node, and has it load its addon, which otherwise happens only when a server opens a token. */
+async function tryOut(path: string, node: string): Promise<void> {
+  // Beside the plugin, because the temporary folder may be mounted noexec.
+  const scratch = await mkdtemp(`${path}.check-`).catch(() => {
+    throw describeUnwritable(dirname(path));
+  });
+  const verdict = await new Promise<string>((resolve) => {
+    execFile(path, [CHECK_ADDON, scratch], { env: {}, timeout: TRIAL_TIMEOUT }, (error, stdout) => {
+      resolve(error === null ? stdout : '');
+    });
+  }).finally(() => rm(scratch, { recursive: true, force: true }));
+  if (verdict === ADDON_VERDICTS.loaded) return;
+  if (verdict === ADDON_VERDICTS.refused) {
+    throw new QuorateError('program-failed', `${node} cannot load the plugin's PKCS#11 addon`, {
+      hint: 'The addon was built for another processor or C library. Build it on this machine: in a checkout, run sh bin/setup --package.',
+    });
+  }
   throw new QuorateError('program-failed', `the plugin does not run with ${node}`, {
     hint: '--node takes the absolute path of Node.js 22.15 or later. The folder must not be mounted noexec.',
   });
@@ -120,7 +135,7 @@ export function pluginStanza({ path, sha256 }: Pick<Installed, 'path' | 'sha256'
 async function pluginFor(node: string): Promise<Buffer> {
   const template = await readFile(TEMPLATE).catch(() => {
     throw new QuorateError('program-missing', 'this installation has no KMS plugin', {
-      hint: 'The npm package for linux-x64 contains it; in a checkout, sh bin/setup --hsm builds it.',
+      hint: 'It needs a C++ compiler: in a checkout, sh bin/setup --package builds it.',
     });
   });
   // The mark is in the second line only; what follows is the program, byte for byte.

@@ -1,7 +1,7 @@
 import { writeSync } from 'node:fs';
 import { isQuorateError } from '../../core/errors.ts';
 import { logToServer } from './log.ts';
-import { PackedProgram, type PartLengths } from './packed.ts';
+import { ADDON_VERDICTS, CHECK_ADDON, PackedProgram, type PartLengths } from './packed.ts';
 import { runPlugin } from './plugin.ts';
 
 /*
@@ -12,7 +12,13 @@ import { runPlugin } from './plugin.ts';
 /** Set by bin/build-kms.ts. */
 declare const KMS_PARTS: PartLengths;
 
-runPlugin(process.env, new PackedProgram(process.argv[1] ?? '', KMS_PARTS)).catch((error: unknown) => {
+async function main([file = '', action, folder]: readonly string[]): Promise<void> {
+  const program = new PackedProgram(file, KMS_PARTS);
+  if (action !== CHECK_ADDON || folder === undefined) await runPlugin(process.env, program);
+  else writeSync(1, program.canLoadAddon(folder) ? ADDON_VERDICTS.loaded : ADDON_VERDICTS.refused);
+}
+
+main(process.argv.slice(1)).catch((error: unknown) => {
   const words = isQuorateError(error) ? error.message : `an unexpected error (${kind(error)}); this is a bug`;
   if (process.stderr.isTTY) writeSync(2, `error  ${words}\n`);
   else logToServer('error', `quorate-kms does not start: ${words}`);

@@ -12,6 +12,11 @@ export interface PartLengths {
   readonly main: number;
 }
 
+/** The argument with which the plugin only loads its addon, from the folder that the next argument names. */
+export const CHECK_ADDON = 'check-addon';
+/** The plugin's answers to `CHECK_ADDON`, on standard output. */
+export const ADDON_VERDICTS = { loaded: 'addon loaded', refused: 'addon refused' } as const;
+
 /** The file that this process runs, of which a thread needs other parts than the main thread. */
 export class PackedProgram {
   readonly file: string;
@@ -47,6 +52,19 @@ export class PackedProgram {
       throw unwritable(dirname(folder), error);
     }
     return { path, done };
+  }
+
+  /** Whether this Node can load the addon. @throws QuorateError `file-invalid` if it cannot be written into `folder`. */
+  canLoadAddon(folder: string): boolean {
+    const { path, done } = this.unpackAddon(folder);
+    try {
+      process.dlopen({ exports: {} }, path);
+      return true;
+    } catch {
+      return false;
+    } finally {
+      done();
+    }
   }
 
   #read(length: number, beforeEnd: number): Buffer {
