@@ -1,4 +1,4 @@
-import { writeFileSync } from 'node:fs';
+import { excludeMemoryFromCoreDumps } from '../core/platform/memory.ts';
 
 /** The parts of `process` that are looked at and changed. */
 type Guarded = Pick<NodeJS.Process, 'execArgv' | 'env' | 'on' | 'off' | 'exit'>;
@@ -32,11 +32,7 @@ export function guardProcess(guarded: Guarded): {
 } {
   // Node opens its inspector on SIGUSR1 unless somebody listens (observed on Node 20 to 24).
   guarded.on('SIGUSR1', () => undefined);
-  try {
-    writeFileSync('/proc/self/coredump_filter', '0x0');
-  } catch {
-    // Not Linux, or /proc is not there: the launcher's `ulimit -c 0` stands alone.
-  }
+  excludeMemoryFromCoreDumps();
   const controller = new AbortController();
   const stop = (): void => {
     if (controller.signal.aborted) guarded.exit(130);

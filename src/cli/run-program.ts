@@ -88,7 +88,7 @@ export async function runProgram(context: Context, options: ProgramOptions, requ
     cleanUps.push(async () => (await folder?.catch(() => undefined))?.remove());
     const run: ProgramContext = {
       login,
-      folder: () => (folder ??= PrivateFolder.make(context.env)),
+      folder: () => (folder ??= PrivateFolder.make(context.env, warn)),
       idempotencyKey: options['idempotency-key'],
       tokenTtlMs,
       revokeTimeoutMs,

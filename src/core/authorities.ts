@@ -1,6 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { getCACertificates } from 'node:tls';
+import { HAS_CERTIFICATE_STORE } from './platform/system.ts';
 
 /** Where Linux distributions keep what the machine trusts: all in one file, and one by one in a folder. */
 const BUNDLES = [
@@ -29,7 +30,7 @@ export function defaultAuthorities(): readonly string[] {
  * (Node's own list of these reads every file several times, which takes longer than a whole command.)
  */
 function machineAuthorities(env: Readonly<Record<string, string | undefined>>): readonly string[] {
-  if (process.platform === 'darwin' || process.platform === 'win32') return getCACertificates('system');
+  if (HAS_CERTIFICATE_STORE) return getCACertificates('system');
   const { SSL_CERT_FILE: file = '', SSL_CERT_DIR: folders = '' } = env;
   const bundle = (file === '' ? BUNDLES : [file]).map(certificatesIn).find((found) => found.length > 0) ?? [];
   const single = (folders === '' ? FOLDERS : folders.split(':')).flatMap((folder) =>

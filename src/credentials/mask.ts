@@ -1,4 +1,5 @@
-import { fstatSync, readFileSync, readlinkSync } from 'node:fs';
+import { fstatSync } from 'node:fs';
+import { isOutputCaptured } from '../core/platform/descriptors.ts';
 
 /** Masking these would blank out ordinary log text, such as port numbers, and so reveal them anyway. */
 const TRIVIAL = /^(?:.{0,3}|true|false|null|\d{4,5})$/is;
@@ -16,28 +17,11 @@ export function renderMasks(secrets: readonly string[]): string {
 /** Variables that CI systems set. */
 const CI_VARIABLES = ['CI', 'GITLAB_CI', 'JENKINS_URL', 'TF_BUILD', 'TEAMCITY_VERSION'];
 
-/** Matches a shell's `/proc/PID/stat`, and captures its parent. */
-const SHELL_STAT = /^\d+ \((?:ba|da|a|k|z)?sh\) \S (\d+)/;
-
-/** Whether a calling shell has put standard output into a pipeline or a command substitution. */
-function isOutputCaptured(): boolean {
-  try {
-    const output = readlinkSync('/proc/self/fd/1');
-    for (let pid = String(process.ppid); ;) {
-      const [, parent] = SHELL_STAT.exec(readFileSync(`/proc/${pid}/stat`, 'utf8')) ?? [];
-      if (parent === undefined) return false;
-      if (readlinkSync(`/proc/${pid}/fd/1`) !== output) return true;
-      pid = parent;
-    }
-  } catch {
-    return false;
-  }
-}
-
 function mayLeadToRunner(descriptor: number): boolean {
   try {
     const stats = fstatSync(descriptor);
-    return (stats.isFIFO() || stats.isSocket()) && !(descriptor === 1 && isOutputCaptured());
+    // Where a capture cannot be detected, standard output is never used.
+    return (stats.isFIFO() || stats.isSocket()) && (descriptor !== 1 || isOutputCaptured() === false);
   } catch {
     return false;
   }

@@ -5,21 +5,21 @@ import { join } from 'node:path';
 import { isQuorateError } from '../core/errors.ts';
 import { fileError } from '../core/files/file-faults.ts';
 import { replaceFile } from '../core/files/files.ts';
+import { isTmpfs, SHARED_MEMORY } from '../core/platform/memory.ts';
 
 const PREFIX = 'quorate-exec-';
-/** Linux's folder in memory that everybody may use. */
-const SHARED_MEMORY = '/dev/shm';
 /** A run that has just made its folder has not yet locked it. */
 const YOUNG = 60_000;
 
 /**
  * Holds a lock on the folder as long as quorate lives, whose end closes its standard input, and then removes it: a process
  * that is killed removes nothing. It waits for the lock, as whoever
- * looks whether it is held has it for a moment.
+ * looks whether it is held has it for a moment. macOS has no flock: there, it writes its PID into the lock file.
  */
-const WARDEN = 'exec 9>"$0/lock" && flock 9; cat >/dev/null; rm -rf -- "$0"';
+const WARDEN = 'exec 9>"$0/lock" && { flock 9 || echo $$ >&9; }; cat >/dev/null; rm -rf -- "$0"';
 /** Removes a folder that nobody holds any more: its warden was killed too. */
-const SWEEP = 'exec 9>>"$0/lock" && flock -n 9 && rm -rf -- "$0"';
+const SWEEP =
+  'exec 9>>"$0/lock" && if read -r pid <"$0/lock"; then ! kill -0 "$pid"; else flock -n 9; fi && rm -rf -- "$0"';
 
 /** A folder of mode 0700 for what only the program may read; in memory where the system has such a place. */
 export class PrivateFolder {
@@ -32,12 +32,23 @@ export class PrivateFolder {
     this.#release = release;
   }
 
-  /** Removes what killed runs of the same user have left as well. @throws QuorateError `file-invalid`. */
-  static async make(env: Readonly<Record<string, string | undefined>>): Promise<PrivateFolder> {
-    for (const base of [env['XDG_RUNTIME_DIR'] ?? '', SHARED_MEMORY, tmpdir()]) {
+  /**
+   * Removes what killed runs of the same user have left as well.
+   * @param warn is called if the system has no folder in memory.
+   * @throws QuorateError `file-invalid`.
+   */
+  static async make(
+    env: Readonly<Record<string, string | undefined>>,
+    warn?: (message: string) => void,
+  ): Promise<PrivateFolder> {
+    const chosen = env['XDG_RUNTIME_DIR'] ?? '';
+    for (const base of [chosen, SHARED_MEMORY, tmpdir()]) {
       if (base === '') continue;
       const path = await mkdtemp(join(base, PREFIX)).catch(() => undefined);
       if (path === undefined) continue;
+      const isUsersChoice = base === chosen && isTmpfs(SHARED_MEMORY) === true;
+      if (!isUsersChoice && isTmpfs(base) !== true)
+        warn?.('no tmpfs here: secret files are on disk until the program exits');
       const warden = run(WARDEN, path);
       void sweep(base, path);
       return new PrivateFolder(path, () => warden.stdin?.end());

@@ -1,9 +1,10 @@
 import { defined } from '../core/defined.ts';
 import { createHash, randomBytes } from 'node:crypto';
 import { dirname, join } from 'node:path';
-import { readdir, readFile, realpath } from 'node:fs/promises';
+import { readFile, realpath } from 'node:fs/promises';
 import { rethrowBug } from '../core/errors.ts';
 import { fault, type Finding, hasFault, ok, warning } from '../core/finding.ts';
+import { listCommandLines } from '../core/platform/processes.ts';
 import { KmsPlugin } from './kms/client.ts';
 import { factsOf, may, type ServerUser } from './access.ts';
 import { PLUGIN_FILE } from './kms/install.ts';
@@ -181,22 +182,21 @@ function logged({ log }: KmsPlugin): Finding[] {
     .map(({ message }) => warning('plugin log', message));
 }
 
-const PROCESSES = '/proc';
-
 /**
  * What the processes of the plugin `program` that run on this machine say of their seal; nothing where none runs. It is
  * what each server's plugin has seen since its start, by its title: no proof, but the only word from the server's side.
  */
-export async function examineRunning(program: string): Promise<readonly Finding[]> {
-  const findings: Finding[] = [];
-  for (const pid of (await readdir(PROCESSES).catch(() => [])).filter((name) => /^\d+$/.test(name))) {
-    const state = stateIn(await readFile(join(PROCESSES, pid, 'cmdline'), 'utf8').catch(() => ''), program);
-    if (state !== undefined) findings.push(...findingsOf(pid, state));
-  }
-  return findings;
+export function examineRunning(program: string): readonly Finding[] {
+  const commandLines = listCommandLines();
+  if (commandLines === undefined)
+    return [warning('running', 'cannot list processes, so running plugins were not checked')];
+  return commandLines.flatMap(({ pid, text }) => {
+    const state = stateIn(text, program);
+    return state === undefined ? [] : findingsOf(pid, state);
+  });
 }
 
-function findingsOf(pid: string, { missing, away }: SealState): Finding[] {
+function findingsOf(pid: number, { missing, away }: SealState): Finding[] {
   const who = `the running plugin (process ${pid})`;
   if (missing.length + away.length === 0) return [ok('running', `${who} has all tokens`)];
   return [

@@ -1,6 +1,11 @@
-import { existsSync } from 'node:fs';
+import { existsSync, realpathSync } from 'node:fs';
+import { join } from 'node:path';
+import { LIBRARY_FOLDERS } from '../core/platform/system.ts';
 
-/** Where the installers of HSM clients put their PKCS#11 library on Linux, by the vendors' documentation. */
+const inLibraryFolders = (...names: readonly string[]): string[] =>
+  names.flatMap((name) => LIBRARY_FOLDERS.map((folder) => join(folder, name)));
+
+/** Where the installers of HSM clients put their PKCS#11 library, by the vendors' documentation. */
 const PLACES: readonly (readonly [string, readonly string[]])[] = [
   ['Thales Luna', ['/usr/safenet/lunaclient/lib/libCryptoki2_64.so']],
   ['Thales ProtectServer', ['/opt/safenet/protecttoolkit5/ptk/lib/libcryptoki.so']],
@@ -9,15 +14,8 @@ const PLACES: readonly (readonly [string, readonly string[]])[] = [
   ['AWS CloudHSM', ['/opt/cloudhsm/lib/libcloudhsm_pkcs11.so']],
   ['Securosys Primus', ['/usr/local/primus/lib/libprimusP11.so']],
   ['Fortanix', ['/opt/fortanix/pkcs11/fortanix_pkcs11.so']],
-  [
-    'IBM openCryptoki',
-    [
-      '/usr/lib64/opencryptoki/libopencryptoki.so',
-      '/usr/lib/opencryptoki/libopencryptoki.so',
-      '/usr/lib/x86_64-linux-gnu/opencryptoki/libopencryptoki.so.0',
-    ],
-  ],
-  ['Yubico YubiHSM 2', ['/usr/lib/x86_64-linux-gnu/pkcs11/yubihsm_pkcs11.so', '/usr/lib64/pkcs11/yubihsm_pkcs11.so']],
+  ['IBM openCryptoki', inLibraryFolders('opencryptoki/libopencryptoki.so', 'opencryptoki/libopencryptoki.so.0')],
+  ['Yubico YubiHSM 2', inLibraryFolders('pkcs11/yubihsm_pkcs11.so', 'pkcs11/yubihsm_pkcs11.dylib')],
   [
     'Nitrokey NetHSM',
     [
@@ -26,12 +24,12 @@ const PLACES: readonly (readonly [string, readonly string[]])[] = [
       '/usr/local/lib/nethsm/libnethsm_pkcs11.so',
     ],
   ],
-  ['TPM 2.0', ['/usr/lib/x86_64-linux-gnu/pkcs11/libtpm2_pkcs11.so', '/usr/lib64/pkcs11/libtpm2_pkcs11.so']],
-  ['OpenSC smart cards', ['/usr/lib/x86_64-linux-gnu/opensc-pkcs11.so', '/usr/lib64/opensc-pkcs11.so']],
-  ['Kryoptic', ['/usr/lib64/pkcs11/libkryoptic_pkcs11.so']],
+  ['TPM 2.0', inLibraryFolders('pkcs11/libtpm2_pkcs11.so')],
+  ['OpenSC smart cards', [...inLibraryFolders('opensc-pkcs11.so'), '/Library/OpenSC/lib/opensc-pkcs11.so']],
+  ['Kryoptic', inLibraryFolders('pkcs11/libkryoptic_pkcs11.so')],
   [
     'SoftHSM',
-    ['/usr/lib/softhsm/libsofthsm2.so', '/usr/lib64/softhsm/libsofthsm2.so', '/usr/lib64/pkcs11/libsofthsm2.so'],
+    ['/usr/lib/softhsm/libsofthsm2.so', ...inLibraryFolders('softhsm/libsofthsm2.so', 'pkcs11/libsofthsm2.so')],
   ],
 ];
 
@@ -40,6 +38,14 @@ interface FoundLibrary {
   readonly path: string;
 }
 
-/** The libraries that are in their vendors' usual places. */
-export const librariesHere = (): readonly FoundLibrary[] =>
-  PLACES.flatMap(([vendor, paths]) => paths.filter((path) => existsSync(path)).map((path) => ({ vendor, path })));
+/** The libraries that are in their vendors' usual places. One that has several paths is listed by the first. */
+export function librariesHere(): readonly FoundLibrary[] {
+  const byFile = new Map<string, FoundLibrary>();
+  for (const [vendor, paths] of PLACES) {
+    for (const path of paths.filter((candidate) => existsSync(candidate))) {
+      const file = realpathSync(path);
+      if (!byFile.has(file)) byFile.set(file, { vendor, path });
+    }
+  }
+  return [...byFile.values()];
+}

@@ -5,6 +5,7 @@ import { basename, join } from 'node:path';
 import { tmpdir } from 'node:os';
 import { QuorateError } from '../core/errors.ts';
 import { readText } from '../core/files/files.ts';
+import { MAX_SOCKET_PATH_BYTES } from '../core/platform/system.ts';
 import type { RunProgram } from '../core/programs/run.ts';
 import { Watchdog } from './watchdog.ts';
 
@@ -147,9 +148,9 @@ function fingerprintOf(publicKey: string): string {
 
 const PREFIX = 'quorate-gpg-';
 
-// An address of a Unix socket holds 107 bytes (unix(7)), of which GnuPG uses one less; and this is the longest name that
-// gpg-agent puts in a home.
-const SOCKET_LIMIT = 106;
+/** GnuPG uses one byte less than the system allows. */
+const SOCKET_LIMIT = MAX_SOCKET_PATH_BYTES - 1;
+/** The longest name that gpg-agent puts in a home. */
 const LONGEST_SOCKET = '/S.gpg-agent.browser';
 
 /** Makes `folder`/gnupg, or a folder with a short path in the system's temporary one when that path is too long. */

@@ -1,10 +1,11 @@
-import { readdir, readFile, readlink, realpath, rm, rmdir } from 'node:fs/promises';
+import { readdir, realpath, rm, rmdir } from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import * as v from 'valibot';
 import { QuorateError } from '../core/errors.ts';
 import { fileError } from '../core/files/file-faults.ts';
 import { readText, replaceFile } from '../core/files/files.ts';
+import { listCommandLines, readWorkingFolder } from '../core/platform/processes.ts';
 import type { RunProgram } from '../core/programs/run.ts';
 import { isMadeUpHome, removeHome } from './custodians.ts';
 
@@ -41,8 +42,10 @@ interface KeptServer {
   readonly name: string;
   /** The signal for an orderly shutdown. */
   readonly stopSignal: NodeJS.Signals;
-  /** Identifies its process by the arguments and the process's folder in /proc. */
-  readonly matches: (args: readonly string[], proc: string) => boolean | Promise<boolean>;
+  /** The argument that identifies its process. */
+  readonly argument: string;
+  /** Its working directory, which must match too. */
+  readonly folder?: string;
 }
 
 /**
@@ -89,20 +92,19 @@ interface Stopped {
 /**
  * Ends a cluster that was kept in `folder`, with the GnuPG homes of its custodians, and deletes what the rehearsal made
  * there: the whole folder where nothing else is in it and nobody stands in it.
- * A process is ended only when it runs with this cluster's own configuration file, in its own folder (read from
- * /proc, so Linux only): a process id that by now belongs to somebody else is left alone.
+ * A process is ended only when it runs with this cluster's own configuration file, in its own folder: a
+ * process id that by now belongs to somebody else is left alone.
  * @param standing the folder that the caller's shell is in, which stays.
  * @throws QuorateError `file-missing` or `file-invalid` when no cluster was kept there, or when it was moved;
- *   `program-failed` when a server does not end. Then nothing is deleted.
+ *   `program-failed` when a server does not end, or processes cannot be listed. Then nothing is deleted.
  */
 export async function stopKept(folder: string, run: RunProgram, standing?: string): Promise<Stopped> {
   const place = await realpath(folder).catch((error: unknown) => {
     throw fileError(folder, error);
   });
   const cluster = await readKept(place);
-  const stopped: string[] = [];
   const servers = listServers(cluster);
-  for (const server of servers) if ((await findProcesses(server)).length > 0) stopped.push(server.name);
+  const stopped = servers.filter((server) => findProcesses(server).length > 0).map(({ name }) => name);
   await Promise.all(servers.map(endServer));
   for (const home of cluster.gnupgHomes) if (isMadeUpHome(home, place)) await removeHome(home, run);
   const own = ownFolders(cluster);
@@ -148,44 +150,40 @@ function listServers({ peers, postgres }: KeptCluster): KeptServer[] {
   const servers = peers.map(({ name, config }): KeptServer => ({
     name,
     stopSignal: 'SIGTERM',
-    matches: async (args, proc) =>
-      args.includes(`-config=${config}`) && (await readlink(`${proc}/cwd`)) === dirname(config),
+    argument: `-config=${config}`,
+    folder: dirname(config),
   }));
   if (postgres === undefined) return servers;
   // After SIGTERM, PostgreSQL would wait for its clients to disconnect.
-  return [
-    ...servers,
-    { name: 'PostgreSQL', stopSignal: 'SIGINT', matches: (args) => args.includes(markPostgres(postgres)) },
-  ];
+  return [...servers, { name: 'PostgreSQL', stopSignal: 'SIGINT', argument: markPostgres(postgres) }];
 }
 
-async function findProcesses(server: KeptServer): Promise<readonly number[]> {
-  const pids = (await readdir('/proc')).filter((name) => /^\d+$/.test(name)).map(Number);
-  const own = await Promise.all(pids.map((pid) => isServer(pid, server)));
-  return pids.filter((_, index) => own[index] === true);
-}
-
-async function isServer(pid: number, { matches }: KeptServer): Promise<boolean> {
-  const proc = `/proc/${pid}`;
-  try {
-    return await matches((await readFile(`${proc}/cmdline`, 'utf8')).split('\0'), proc);
-  } catch {
-    return false;
+function findProcesses({ argument, folder }: KeptServer): readonly number[] {
+  const commandLines = listCommandLines();
+  if (commandLines === undefined) {
+    throw new QuorateError('program-failed', 'cannot list processes, so no server was stopped', {
+      hint: 'On Linux, mount procfs; elsewhere, install ps. Then run this command again.',
+    });
   }
+  return commandLines
+    .filter(
+      ({ pid, hasArgument }) => hasArgument(argument) && (folder === undefined || readWorkingFolder(pid) === folder),
+    )
+    .map(({ pid }) => pid);
 }
 
 async function endServer(server: KeptServer): Promise<void> {
   for (const signal of [server.stopSignal, 'SIGKILL'] as const) {
-    for (const pid of await findProcesses(server)) send(pid, signal);
+    for (const pid of findProcesses(server)) send(pid, signal);
     const limit = Date.now() + GRACE;
     while (Date.now() < limit) {
-      if ((await findProcesses(server)).length === 0) return;
+      if (findProcesses(server).length === 0) return;
       await sleep(POLL);
     }
   }
   throw new QuorateError(
     'program-failed',
-    `${server.name} (process ${(await findProcesses(server)).join(', ')}) does not exit`,
+    `${server.name} (process ${findProcesses(server).join(', ')}) does not exit`,
   );
 }
 

@@ -1,11 +1,13 @@
 import { randomBytes } from 'node:crypto';
-import { promises, readFileSync, readlinkSync } from 'node:fs';
+import { promises } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { QuorateError } from '../errors.ts';
+import { identifyPidScope, readProcess } from '../platform/processes.ts';
 import { fileError } from './file-faults.ts';
 
 const LONGEST_PAUSE = 60;
+const UNKNOWN_START = '0';
 
 /**
  * Runs `work` while nobody else on this machine runs such work under the name `lock`. Everybody who wants to puts a file of
@@ -22,10 +24,11 @@ export async function exclusively<T>(
   { patience, busy }: { readonly patience: number; readonly busy: () => QuorateError },
   work: () => Promise<T>,
 ): Promise<T> {
-  const own = `${lock}.${process.pid}.${startOf('self') ?? '0'}.${randomBytes(6).toString('hex')}`;
+  const own = `${lock}.${process.pid}.${readProcess('self')?.startTime ?? UNKNOWN_START}.${randomBytes(6).toString('hex')}`;
+  const scope = `${identifyPidScope()}\n`;
   const until = performance.now() + patience;
   for (;;) {
-    await promises.writeFile(own, machine(), { flag: 'wx', mode: 0o600 }).catch((error: unknown) => {
+    await promises.writeFile(own, scope, { flag: 'wx', mode: 0o600 }).catch((error: unknown) => {
       throw fileError(own, error);
     });
     try {
@@ -45,23 +48,15 @@ export async function exclusively<T>(
 export async function standingOf(lock: string): Promise<'free' | 'held' | 'cut off'> {
   const folder = dirname(lock);
   const names = await promises.readdir(folder).catch(() => []);
+  const scope = `${identifyPidScope()}\n`;
   let cutOff: boolean | undefined;
   for (const name of names.filter((one) => one.startsWith(`${basename(lock)}.`))) {
     const [pid = '', start = ''] = name.slice(basename(lock).length + 1).split('.');
-    const isHere = (await promises.readFile(join(folder, name), 'utf8').catch(() => undefined)) === machine();
+    const isHere = (await promises.readFile(join(folder, name), 'utf8').catch(() => undefined)) === scope;
     if (isHere && isAlive(Number(pid), start)) return 'held';
     cutOff = isHere && cutOff !== false;
   }
   return cutOff === true ? 'cut off' : 'free';
-}
-
-/** Where a number means the same process: this machine since it started, and this container. */
-function machine(): string {
-  try {
-    return `${readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim()} ${readlinkSync('/proc/self/ns/pid')}\n`;
-  } catch {
-    return 'unknown\n'; // no such system
-  }
 }
 
 async function anotherHolds(lock: string, own: string): Promise<boolean> {
@@ -83,17 +78,7 @@ function isAlive(pid: number, start: string): boolean {
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'EPERM') return false;
   }
-  const now = startOf(pid.toString());
-  return now === undefined || now === start; // not everybody's processes can be seen
-}
-
-/** When a process started, in ticks since the machine did (proc(5), field 22). */
-function startOf(pid: string): string | undefined {
-  try {
-    const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
-    // The name in brackets may hold anything; the state after it is field 3.
-    return stat.slice(stat.lastIndexOf(')') + 2).split(' ')[19];
-  } catch {
-    return undefined;
-  }
+  const now = readProcess(pid)?.startTime;
+  // Not every user's processes can be seen.
+  return now === undefined || start === UNKNOWN_START || String(now) === start;
 }

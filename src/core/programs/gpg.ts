@@ -1,6 +1,6 @@
-import { readlinkSync } from 'node:fs';
 import { QuorateError } from '../errors.ts';
 import { isPgpMessage, messageBytes } from '../openpgp/message.ts';
+import { findTerminal } from '../platform/descriptors.ts';
 import { Secret } from '../secret.ts';
 import type { Environment, RunProgram, RunResult } from './run.ts';
 
@@ -44,7 +44,7 @@ export function gpg(run: RunProgram, env: Environment): Gpg {
   const common = (options: GpgOptions): Pick<Parameters<RunProgram>[0], 'program' | 'env' | 'signal'> => ({
     program: PROGRAM,
     // Its own standard input is not the terminal, so the agent must be told where to ask.
-    env: env['GPG_TTY'] === undefined ? { GPG_TTY: terminal() } : {},
+    env: env['GPG_TTY'] === undefined ? { GPG_TTY: findTerminal() } : {},
     signal: options.signal,
   });
   const home = (options: GpgOptions): readonly string[] =>
@@ -71,19 +71,6 @@ export function gpg(run: RunProgram, env: Environment): Gpg {
       }
     },
   };
-}
-
-/** The terminal of this process, which gpg's agent asks on; undefined without one. */
-function terminal(): string | undefined {
-  for (const descriptor of [0, 2, 1]) {
-    try {
-      const path = readlinkSync(`/proc/self/fd/${descriptor}`);
-      if (/^\/dev\/(?:pts\/[0-9]+|tty[A-Za-z0-9]*)$/.test(path)) return path;
-    } catch {
-      // Not Linux, or closed: another one may do.
-    }
-  }
-  return undefined;
 }
 
 type StatusLine = readonly [word: string, ...rest: string[]];

@@ -1,36 +1,5 @@
-import { closeSync, openSync, readdirSync, readFileSync } from 'node:fs';
-
-/** The fields of `/proc/PID/stat` that identify a process and its relatives. */
-interface ProcessEntry {
-  readonly pid: number;
-  readonly parent: number;
-  readonly group: number;
-  readonly session: number;
-  /** The foreground process group of its terminal. */
-  readonly foreground: number;
-  /** Clock ticks since boot. It distinguishes processes that had the same PID. */
-  readonly startTime: number;
-}
-
-/** Returns undefined for a process that has exited, even if its parent has not collected it. */
-function readProcess(pid: number | 'self'): ProcessEntry | undefined {
-  try {
-    const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
-    // The name in parentheses may contain anything.
-    const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
-    const [parent = 0, group = 0, session = 0, , foreground = 0] = fields.slice(1, 6).map(Number);
-    if (fields[0] === 'Z') return undefined;
-    return { pid: Number.parseInt(stat, 10), parent, group, session, foreground, startTime: Number(fields[19]) };
-  } catch {
-    return undefined;
-  }
-}
-
-/** Returns undefined on a system without `/proc`. */
-function listProcesses(): readonly ProcessEntry[] | undefined {
-  if (readProcess('self')?.pid !== process.pid) return undefined;
-  return readdirSync('/proc').flatMap((name) => (/^\d+$/.test(name) ? (readProcess(Number(name)) ?? []) : []));
-}
+import { closeSync, openSync } from 'node:fs';
+import { listProcesses, type ProcessEntry, readProcess } from '../platform/processes.ts';
 
 /** Whether this process is in its terminal's foreground, so that Ctrl-C reaches its children directly. */
 export function isForeground(): boolean {
@@ -99,7 +68,7 @@ export class ProcessGroup {
     const all = listProcesses();
     if (all === undefined) return undefined;
     if (this.#isSession) return all.filter(({ session }) => session === this.#leader);
-    const self = readProcess('self');
+    const self = all.find(({ pid }) => pid === process.pid);
     const inSession = all.filter(({ session }) => session === self?.session);
     // As PID 1 of a container, quorate adopts orphans itself.
     const parents = new Set(inSession.map(({ pid }) => pid).filter((pid) => pid !== 1));

@@ -1,6 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { rm, symlink, writeFile } from 'node:fs/promises';
+import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { QuorateError } from '../../core/errors.ts';
@@ -12,8 +12,12 @@ const INSTALL = 'Install OpenSSH (Debian: apt-get install openssh-client).';
 const READY = 30_000;
 const STEP = 2;
 
-/** `ssh-add` looks for a certificate beside the file of a key, and here that file is a pipe: the key is never on disk. */
-const ADD = 'cat | ssh-add -q -t "$1" "$0"';
+/**
+ * `ssh-add` looks for a certificate beside the file of a key, and here that file is a FIFO: the key is never on disk.
+ * An anonymous pipe would not do: on macOS it has mode 0660, which `ssh-add` refuses.
+ */
+const ADD = `umask 077; mkfifo "$0" || exit; exec 3<&0; cat <&3 >"$0" &
+ssh-add -q -t "$1" "$0" </dev/null; status=$?; kill $! 2>/dev/null; exit $status`;
 
 /** An ssh-agent for one program. It ends with quorate, however that ends. */
 export class PrivateAgent {
@@ -58,7 +62,6 @@ export class PrivateAgent {
   /** Adds a key with its certificate, for so many seconds. @throws QuorateError `program-failed`. */
   async add(key: Secret, certificate: string, seconds: number): Promise<void> {
     const file = join(this.#folder, `key-${(this.#number += 1)}`);
-    await symlink('/dev/stdin', file);
     await writeFile(`${file}-cert.pub`, certificate, { flag: 'wx', mode: 0o600 });
     // The agent's clock counts whole seconds, so it drops a key up to a second early.
     await this.#run({

@@ -102,7 +102,9 @@ export function prepareProgram(
   const { mapping } = search;
   let made: Promise<JobFolder> | undefined;
   const folder = (): Promise<JobFolder> =>
-    (made ??= import('../output/job-files.ts').then(({ makeJobFolder }) => makeJobFolder(context.env)));
+    (made ??= import('../output/job-files.ts').then(({ makeJobFolder }) =>
+      makeJobFolder(context.env, context.output.warn),
+    ));
   const look = async (): Promise<DatabaseTarget | undefined> => {
     const isOnlyLogin = mapping !== undefined && !needsTarget(mapping) && file === undefined;
     const isData = fd !== undefined && mapping === undefined;

@@ -19,8 +19,11 @@ export interface JobFolder {
   remove(): Promise<void>;
 }
 
-export async function makeJobFolder(env: Readonly<Record<string, string | undefined>>): Promise<JobFolder> {
-  const place = await PrivateFolder.make(env);
+export async function makeJobFolder(
+  env: Readonly<Record<string, string | undefined>>,
+  warn?: (message: string) => void,
+): Promise<JobFolder> {
+  const place = await PrivateFolder.make(env, warn);
   const folder = place.path;
   // MySQL's and MariaDB's clients look for this very name in the folder that MYSQL_HOME names.
   const pathFor = (kind: FileKind): string => join(folder, kind === 'my.cnf' ? 'my.cnf' : 'login');

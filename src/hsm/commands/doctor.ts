@@ -184,7 +184,7 @@ async function examineSeal(
   findings.push(...(await examinePluginFile(found, folder, user)));
   if (folder === undefined) return { findings, spared };
   // Before another is started, for the trial.
-  if (plugin?.command !== undefined) findings.push(...(await examineRunning(join(folder, plugin.command))));
+  if (plugin?.command !== undefined) findings.push(...examineRunning(join(folder, plugin.command)));
   const isOpening = !hasFault(findings.filter((one) => !spared.includes(one)));
   if (isWell && isOpening && findings.some(isOfPin)) {
     // The plugin would be the second to try a wrong PIN.

@@ -3,6 +3,7 @@ import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { tmpdir } from 'node:os';
 import { QuorateError } from '../../core/errors.ts';
+import { MAX_SOCKET_PATH_BYTES } from '../../core/platform/system.ts';
 import type { Secret } from '../../core/secret.ts';
 import { handshakeLine, launchOf, makeCertificate } from './handshake.ts';
 import { forwardMessages, logOn, logToServer } from './log.ts';
@@ -109,7 +110,6 @@ function readable(sources: Iterable<PinSource>, env: Readonly<Record<string, str
 }
 
 const WATCH_INTERVAL = 500;
-const SOCKET_PATH_BYTES = 107;
 
 /** A fresh folder for the socket, only for this user; `remove` may be called twice. */
 function privateFolder(parent: string | undefined): {
@@ -127,7 +127,7 @@ function privateFolder(parent: string | undefined): {
     rmSync(path, { recursive: true, force: true });
   };
   const socket = join(path, 'kms.sock');
-  if (Buffer.byteLength(socket) > SOCKET_PATH_BYTES) {
+  if (Buffer.byteLength(socket) > MAX_SOCKET_PATH_BYTES) {
     remove();
     throw new QuorateError(
       'file-invalid',

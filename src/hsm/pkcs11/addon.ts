@@ -2,18 +2,19 @@ import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { PACKAGE_FOLDER } from '../../core/build.ts';
 import { QuorateError } from '../../core/errors.ts';
+import { PLATFORM } from '../../core/platform/system.ts';
 
 export type Pkcs11js = typeof import('pkcs11js');
 
 /**
  * Loads pkcs11js, whose compiled part not every installation has: the copy with a prebuilt addon that quorate brings
- * for linux-x64, else the optional npm package, compiled when it was installed. Constants such as `CKM_AES_GCM` are
+ * for the platform that it was built on, else the optional npm package, compiled when it was installed. Constants such as `CKM_AES_GCM` are
  * properties of what is returned, as is the class `PKCS11`.
  * @throws QuorateError `program-missing` when neither loads here.
  */
 export function loadPkcs11js(): Pkcs11js {
   const require = createRequire(import.meta.url);
-  const prebuilt = join(PACKAGE_FOLDER, 'dist', 'prebuilt', `${process.platform}-${process.arch}`);
+  const prebuilt = join(PACKAGE_FOLDER, 'dist', 'prebuilt', PLATFORM);
   for (const name of [prebuilt, 'pkcs11js']) {
     try {
       return require(name) as Pkcs11js;
@@ -22,6 +23,6 @@ export function loadPkcs11js(): Pkcs11js {
     }
   }
   throw new QuorateError('program-missing', 'the PKCS#11 addon, which quorate needs for an HSM, cannot be loaded', {
-    hint: `In a checkout, sh bin/setup --hsm compiles it. quorate's package contains it for linux-x64. On other systems (this is ${process.platform}-${process.arch}), install Python 3, make, g++ and the headers of Node.js, and run npm install pkcs11js next to quorate.`,
+    hint: `In a checkout, sh bin/setup --hsm compiles it. quorate's package contains it only for the system that built the package. On others (this is ${PLATFORM}), install Python 3, make, g++ and the headers of Node.js, and run npm install pkcs11js next to quorate.`,
   });
 }

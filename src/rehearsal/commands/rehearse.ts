@@ -242,7 +242,7 @@ function sealMaker(context: Context, kind: string): (folder: string) => Promise<
     const softHsm = librariesHere().find(({ vendor }) => vendor === 'SoftHSM');
     if (softHsm === undefined) {
       throw new QuorateError('program-missing', 'a rehearsal with an HSM needs SoftHSM, which is not installed', {
-        hint: 'Install softhsm2 (Debian, Ubuntu) or softhsm (Fedora).',
+        hint: 'Install softhsm2 (Debian, Ubuntu) or softhsm (Fedora, Alpine, Homebrew).',
       });
     }
     return makeSeal(kind === 'pkcs11' ? 'pkcs11' : '2-of-3', folder, {

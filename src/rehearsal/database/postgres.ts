@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { QuorateError } from '../../core/errors.ts';
 import { writeExclusive } from '../../core/files/files.ts';
+import { locateOpenFolder } from '../../core/platform/descriptors.ts';
 import type { RunProgram } from '../../core/programs/run.ts';
 import { markPostgres } from '../kept.ts';
 import { freePorts } from '../ports.ts';
@@ -24,7 +25,7 @@ const STOP_SIGNAL = 'SIGQUIT';
  * The folder as an inherited descriptor. PostgreSQL opens its files by absolute paths, and the account that it runs as
  * under root may not enter the private folders above its own.
  */
-const INHERITED_FOLDER = '/proc/self/fd/3';
+const INHERITED_FOLDER = locateOpenFolder(3);
 
 interface PostgresOptions {
   /** The folder of its programs. */
@@ -155,7 +156,7 @@ export class TemporaryPostgres {
 
   /** Returns the path under which PostgreSQL reaches a file of its folder. */
   #locate(name: string): string {
-    return join(this.#account === undefined ? this.#options.folder : INHERITED_FOLDER, name);
+    return join((this.#account === undefined ? undefined : INHERITED_FOLDER) ?? this.#options.folder, name);
   }
 
   async #waitUntil(isDone: () => boolean | Promise<boolean>): Promise<void> {

@@ -1,14 +1,12 @@
-import { accessSync, closeSync, constants, existsSync, openSync, statfsSync, unlinkSync, writeSync } from 'node:fs';
+import { accessSync, closeSync, constants, existsSync, openSync, unlinkSync, writeSync } from 'node:fs';
 import { randomBytes } from 'node:crypto';
 import { delimiter, join } from 'node:path';
 import { joined } from '../../core/bytes.ts';
 import { QuorateError } from '../../core/errors.ts';
+import { isTmpfs, SHARED_MEMORY } from '../../core/platform/memory.ts';
 import type { Secret } from '../../core/secret.ts';
 import type { BootedShare } from './boot.ts';
 
-/** `f_type` of a tmpfs (statfs(2), linux/magic.h): memory, never a disk (but for swap, which the unit file forbids). */
-export const TMPFS = 0x01021994;
-const MEMORY = '/dev/shm';
 /** The descriptor on which the program finds its shares. */
 const SHARES_DESCRIPTOR = 3;
 
@@ -63,19 +61,39 @@ export function findProgram(name: string, path: string): string {
 }
 
 /**
+ * Returns a folder in memory for `becomeProgram`.
+ * @throws QuorateError `file-missing`; `file-invalid` if the system's folder is on a disk or is read-only.
+ */
+export function findMemoryFolder(env: Readonly<Record<string, string | undefined>>): string {
+  for (const folder of [SHARED_MEMORY, env['XDG_RUNTIME_DIR'] ?? '']) {
+    try {
+      accessSync(folder, constants.W_OK);
+      if (isTmpfs(folder) === true) return folder;
+    } catch {
+      // The next folder may be writable.
+    }
+  }
+  throw new QuorateError(
+    existsSync(SHARED_MEMORY) ? 'file-invalid' : 'file-missing',
+    'there is no writable tmpfs, and shares must never reach a disk',
+    { hint: `Mount a tmpfs at ${SHARED_MEMORY}, or set XDG_RUNTIME_DIR to a folder on one.` },
+  );
+}
+
+/**
  * Becomes the node's program: no process of quorate stays behind. The program finds `bytes` on descriptor 3, in a file
  * of memory that has no name any more. Wipes `bytes`.
- * @throws QuorateError `file-invalid` where there is no memory file system.
+ * @param folder a result of `findMemoryFolder`.
  */
 export function becomeProgram(
   file: string,
   args: readonly string[],
   bytes: Uint8Array,
+  folder: string,
   env: Readonly<Record<string, string>>,
 ): never {
   try {
-    refuseDisk(MEMORY);
-    const path = join(MEMORY, `quorate-${randomBytes(12).toString('hex')}`);
+    const path = join(folder, `quorate-${randomBytes(12).toString('hex')}`);
     const writing = openSync(
       path,
       constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL | constants.O_NOFOLLOW,
@@ -105,11 +123,9 @@ export function becomeProgram(
 
 /** Whether the folder is in memory. @throws QuorateError `file-missing`. */
 export function isInMemory(folder: string): boolean {
-  try {
-    return statfsSync(folder).type === TMPFS;
-  } catch {
-    throw new QuorateError('file-missing', `${folder} does not exist`);
-  }
+  const result = isTmpfs(folder);
+  if (result === undefined) throw new QuorateError('file-missing', `${folder} does not exist`);
+  return result;
 }
 
 /** @throws QuorateError `file-invalid` unless the folder is in memory. */

@@ -53,8 +53,8 @@ async function replace(hsm: SoftHsm, old: SoftToken): Promise<SoftToken> {
 }
 
 /** What the running plugin says of its seal. */
-async function stateOf(plugin: Installed): Promise<readonly string[]> {
-  return (await examineRunning(plugin.path)).map(({ level, text }) => `${level} ${text.replace(/\d+/, 'N')}`);
+function stateOf(plugin: Installed): readonly string[] {
+  return examineRunning(plugin.path).map(({ level, text }) => `${level} ${text.replace(/\d+/, 'N')}`);
 }
 const HEALTHY = ['ok the running plugin (process N) has all tokens'];
 const WITHOUT_C = [
@@ -85,7 +85,7 @@ describe('a server of which an HSM is replaced by another of the same name', () 
       'degraded: all tokens respond, but what the server stored was encrypted without hsm-c/seal (which is now another token, or has another key)',
       from,
     );
-    expect(await stateOf(program)).toEqual(WITHOUT_C);
+    expect(stateOf(program)).toEqual(WITHOUT_C);
     expect(await needed()).toMatchObject([5, { onlyConfiguredKeys: false, unseen: [] }]);
   });
 
@@ -102,7 +102,7 @@ describe('a server of which an HSM is replaced by another of the same name', () 
     expect(log).toMatch(
       /degraded: what the server stored was encrypted without hsm-c[^]*upgrading recovery key[^]*upgrading stored keys/,
     );
-    await waitUntil('no token is missing', async () => (await stateOf(program)).join() === HEALTHY.join());
+    await waitUntil('no token is missing', () => stateOf(program).join() === HEALTHY.join());
     expect(await needed()).toMatchObject([0, { onlyConfiguredKeys: true, unseen: [] }]);
   });
 

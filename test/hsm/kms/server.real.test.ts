@@ -187,8 +187,8 @@ describe('a server whose seal is 2 of 3 tokens', () => {
   });
   /** Waits until the running plugin says exactly this of itself. */
   const says = (...lines: readonly string[]): Promise<unknown> =>
-    waitUntil(`the plugin says: ${lines.join('; ')}`, async () => {
-      const found = await examineRunning(plugin.path);
+    waitUntil(`the plugin says: ${lines.join('; ')}`, () => {
+      const found = examineRunning(plugin.path);
       return found.map(({ level, text }) => `${level} ${text.replace(/\d+/, 'N')}`).join() === lines.join();
     });
   const DEGRADED =

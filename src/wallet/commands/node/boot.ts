@@ -5,7 +5,7 @@ import { isQuorateError, QuorateError } from '../../../core/errors.ts';
 import { readText, writeExclusive } from '../../../core/files/files.ts';
 import { Secret } from '../../../core/secret.ts';
 import type { Boot, MissingState } from '../../shares/boot.ts';
-import { becomeProgram, findProgram, handOverBytes, refuseDisk } from '../../shares/hand-over.ts';
+import { becomeProgram, findMemoryFolder, findProgram, handOverBytes, refuseDisk } from '../../shares/hand-over.ts';
 import { defineCommand } from '../../../cli/command.ts';
 import { wholeNumber } from '../../../cli/whole-number.ts';
 import {
@@ -72,7 +72,9 @@ export const command = defineCommand({
     }
     const [file = '', ...args] = program;
     if (exec !== program.length > 0) throw new QuorateError('usage', '--exec requires a program after --');
-    const found = exec ? findProgram(file, context.env['PATH'] ?? '') : undefined;
+    const found = exec
+      ? { program: findProgram(file, context.env['PATH'] ?? ''), folder: findMemoryFolder(context.env) }
+      : undefined;
     const output = values.output === undefined ? undefined : resolve(context.cwd, values.output);
     if (output !== undefined) refuseDisk(dirname(output));
     const known = await nodeWallet(context, name, values);
@@ -102,7 +104,7 @@ export const command = defineCommand({
       const env = await context.programEnvironment();
       const { underCallersUmask } = await import('../../../core/programs/program-environment.ts');
       if (context.signal.aborted) throw new QuorateError('cancelled', 'cancelled before the program was started');
-      underCallersUmask(context.env, () => becomeProgram(found, args, bytes, env));
+      underCallersUmask(context.env, () => becomeProgram(found.program, args, bytes, found.folder, env));
     } finally {
       bytes.fill(0);
     }

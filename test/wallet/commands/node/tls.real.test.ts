@@ -2,14 +2,14 @@
 import { execFile } from 'node:child_process';
 import { X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { mkdir, readFile, stat, statfs, watch, writeFile } from 'node:fs/promises';
+import { mkdir, readFile, stat, watch, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { SecureContextOptions, TLSSocket } from 'node:tls';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { renderYaml } from '../../../../src/core/documents/document.ts';
 import { signerFromPem } from '../../../../src/wallet/shares/signing.ts';
-import { TMPFS } from '../../../../src/wallet/shares/hand-over.ts';
+import { isTmpfs } from '../../../../src/core/platform/memory.ts';
 import { FILES, writeIdentity } from '../../../../src/wallet/tls/identity.ts';
 import { ownName, readRoot } from '../../../../src/wallet/tls/root.ts';
 import { temporaryFolder } from '../../../support/cluster.ts';
@@ -289,6 +289,6 @@ it('a certificate is valid for a day, and its key is readable by its owner only'
   const { validToDate, validFromDate } = new X509Certificate(await readFile(file));
   expect(validToDate.getTime() - validFromDate.getTime()).toBeLessThanOrEqual(25 * 60 * 60 * 1000);
   expect((await stat(file)).mode & 0o777).toBe(0o600);
-  const onDisk = (await statfs(folder)).type !== TMPFS;
+  const onDisk = isTmpfs(folder) === false;
   expect((await renew('north')).stderr.includes('which may keep the key')).toBe(onDisk);
 });

@@ -1,0 +1,41 @@
+import { readFileSync, readlinkSync } from 'node:fs';
+import { hasProcfs, queryTool } from './system.ts';
+
+const TERMINAL_PATH = /^\/dev\/(?:pts\/[0-9]+|tty[A-Za-z0-9]*)$/;
+
+/** Matches a shell's `/proc/PID/stat`, and captures its parent. */
+const SHELL_STAT = /^\d+ \((?:ba|da|a|k|z)?sh\) \S (\d+)/;
+
+/** Returns the path of the terminal that a standard stream is connected to. */
+export function findTerminal(): string | undefined {
+  for (const descriptor of [0, 2, 1]) {
+    try {
+      const path = hasProcfs() ? readlinkSync(`/proc/self/fd/${descriptor}`) : queryTool('tty', [], descriptor)?.trim();
+      if (path !== undefined && TERMINAL_PATH.test(path)) return path;
+    } catch {
+      // The descriptor is closed.
+    }
+  }
+  return undefined;
+}
+
+/** Whether a calling shell has put standard output into a pipeline or a command substitution. Undefined without `/proc`. */
+export function isOutputCaptured(): boolean | undefined {
+  if (!hasProcfs()) return undefined;
+  try {
+    const output = readlinkSync('/proc/self/fd/1');
+    for (let pid = String(process.ppid); ;) {
+      const [, parent] = SHELL_STAT.exec(readFileSync(`/proc/${pid}/stat`, 'utf8')) ?? [];
+      if (parent === undefined) return false;
+      if (readlinkSync(`/proc/${pid}/fd/1`) !== output) return true;
+      pid = parent;
+    }
+  } catch {
+    return false;
+  }
+}
+
+/** Returns the path by which a process reaches the files in a folder that it has open. Only Linux has such paths. */
+export function locateOpenFolder(descriptor: number): string | undefined {
+  return hasProcfs() ? `/proc/self/fd/${descriptor}` : undefined;
+}

@@ -1,0 +1,111 @@
+import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
+import { hostname } from 'node:os';
+import { hasProcfs, IS_MACOS, queryTool } from './system.ts';
+
+/* The process table: from /proc on Linux, and from ps(1) elsewhere. */
+
+/** The fields that identify a process and its relatives. */
+export interface ProcessEntry {
+  readonly pid: number;
+  readonly parent: number;
+  readonly group: number;
+  /** macOS's ps shows no session ID. There, this is the name of the terminal, or without one the process group. */
+  readonly session: number | string;
+  /** The foreground process group of its terminal. */
+  readonly foreground: number;
+  /** Distinguishes processes that had the same PID: clock ticks since boot from `/proc`, seconds from ps. */
+  readonly startTime: number;
+}
+
+interface CommandLine {
+  readonly pid: number;
+  /** The arguments, each followed by a NUL. ps does not keep their boundaries: from there, they are one argument. */
+  readonly text: string;
+  readonly hasArgument: (argument: string) => boolean;
+}
+
+const PS_COLUMNS = ['pid', 'ppid', 'pgid', 'tpgid', 'tty', 'state', 'lstart'].flatMap((name) => ['-o', `${name}=`]);
+
+/** Returns undefined for a process that has exited, even if its parent has not collected it, or that cannot be seen. */
+export function readProcess(pid: number | 'self'): ProcessEntry | undefined {
+  if (hasProcfs()) return readStat(pid);
+  return parsePs(queryTool('ps', [...PS_COLUMNS, '-p', String(pid === 'self' ? process.pid : pid)]) ?? '')[0];
+}
+
+/** Returns undefined if the processes cannot be listed. */
+export function listProcesses(): readonly ProcessEntry[] | undefined {
+  if (hasProcfs()) {
+    // A /proc of another PID namespace has other numbers.
+    return readStat('self')?.pid === process.pid ? listPids().flatMap((pid) => readStat(pid) ?? []) : undefined;
+  }
+  const entries = parsePs(queryTool('ps', ['-A', ...PS_COLUMNS]) ?? '');
+  return entries.some(({ pid }) => pid === process.pid) ? entries : undefined;
+}
+
+/** Returns undefined if the processes cannot be listed. */
+export function listCommandLines(): readonly CommandLine[] | undefined {
+  if (hasProcfs()) {
+    return listPids().map((pid) => {
+      const text = attempt(() => readFileSync(`/proc/${pid}/cmdline`, 'utf8')) ?? '';
+      return { pid, text, hasArgument: (argument) => text.split('\0').includes(argument) };
+    });
+  }
+  const output = queryTool('ps', ['-A', '-ww', '-o', 'pid=', '-o', 'args=']);
+  if (output === undefined) return undefined;
+  return [...output.matchAll(/^ *(\d+) +(.*)$/gm)].map(([, pid, line = '']) => ({
+    pid: Number(pid),
+    text: `${line.trimEnd()}\0`,
+    hasArgument: (argument) => ` ${line} `.includes(` ${argument} `),
+  }));
+}
+
+/** Returns undefined for a process that has exited, or that this user may not inspect. */
+export function readWorkingFolder(pid: number): string | undefined {
+  if (hasProcfs()) return attempt(() => readlinkSync(`/proc/${pid}/cwd`));
+  return /^n(.*)$/m.exec(queryTool('lsof', ['-a', '-p', String(pid), '-d', 'cwd', '-Fn']) ?? '')?.[1];
+}
+
+/** Identifies the scope in which a PID means one process: this machine since it started, and this container. */
+export function identifyPidScope(): string {
+  const scope = IS_MACOS
+    ? queryTool('sysctl', ['-n', 'kern.bootsessionuuid'])?.trim()
+    : attempt(
+        () => `${readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim()} ${readlinkSync('/proc/self/ns/pid')}`,
+      );
+  return scope ?? `host ${hostname()}`;
+}
+
+/** Parses the columns `PS_COLUMNS`, and leaves out processes that have exited. */
+export function parsePs(output: string): ProcessEntry[] {
+  return output.split('\n').flatMap((line) => {
+    const [pid, parent, group, foreground, terminal = '', state = '', ...started] = line.trim().split(/\s+/);
+    const startTime = Date.parse(`${started.join(' ')} UTC`) / 1000;
+    if (Number.isNaN(startTime) || state.startsWith('Z')) return [];
+    const ids = { pid: Number(pid), parent: Number(parent), group: Number(group), foreground: Number(foreground) };
+    return { ...ids, session: terminal.startsWith('?') ? ids.group : terminal, startTime };
+  });
+}
+
+function readStat(pid: number | 'self'): ProcessEntry | undefined {
+  const stat = attempt(() => readFileSync(`/proc/${pid}/stat`, 'utf8'));
+  if (stat === undefined) return undefined;
+  // The name in parentheses may contain anything.
+  const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
+  const [parent = 0, group = 0, session = 0, , foreground = 0] = fields.slice(1, 6).map(Number);
+  if (fields[0] === 'Z') return undefined;
+  return { pid: Number.parseInt(stat, 10), parent, group, session, foreground, startTime: Number(fields[19]) };
+}
+
+function listPids(): number[] {
+  return readdirSync('/proc')
+    .filter((name) => /^\d+$/.test(name))
+    .map(Number);
+}
+
+function attempt(read: () => string): string | undefined {
+  try {
+    return read();
+  } catch {
+    return undefined;
+  }
+}
