@@ -74,12 +74,14 @@ export class Exchange implements RemoteCustodians {
     if (isFirst) {
       row('', 'send it to each custodian, who runs on their own machine:');
       row('', 'quorate ceremony join INVITATION');
-    } else if (this.#broadcast.isInMailbox) row('', 'every open join gets it through the cluster or this folder');
+    } else if (this.#broadcast.isInMailbox) row('', 'every open join fetches it from the cluster');
     else row('', `send it to each custodian who cannot read ${folder}`);
     row('words', invitationWords(invitation).join(' '), (line) => output.paint.strong(line));
-    row('', isFirst ? 'they see the same words; compare them on the telephone' : 'the same as before');
-    row('receipts', `put them into ${folder}, or paste them here (not shown), unless they arrive by themselves`);
-    row('', '"stop" when nobody else will hand one in');
+    if (isFirst) {
+      row('', 'they see the same words; compare them on the telephone');
+      row('receipts', `those that do not arrive by themselves: put them into ${folder}, or paste them here (not shown)`);
+      row('', '"stop" when nobody else will hand one in');
+    }
     output.say();
   }
 

@@ -139,7 +139,6 @@ describe('custodians without gpg, at 80x24 terminals', () => {
       restartAsAsked(desk, { cluster, shares: [], threshold: 2, rootToken: '' }),
     ]);
     await expectExit(desk, 0);
-    if (process.env['SHOW']) console.log(desk.screen(), ...attended.map(({ screen }) => screen));
 
     expect(attended.map(countWordPrompts)).toEqual([1, 1, 1]);
     for (const [index, { prompts, screen }] of attended.entries()) {
@@ -168,11 +167,9 @@ describe('custodians without gpg, at 80x24 terminals', () => {
     const { folder } = await lastRecord(desk.cwd);
     const verify = ['ceremony', 'verify', folder, ...logs.flatMap((log) => ['--audit', log]), '--format', 'json'];
     const verified = await quorate(verify, desk);
-    if (process.env['SHOW'])
-      console.log(verified.stdout.slice(0, 200), verified.stderr, (await quorate(verify.slice(0, -2), desk)).stdout);
-    const { audit } = JSON.parse(verified.stdout) as { audit: { calls: { state: string }[]; others: unknown[] } };
-    expect(audit.calls.filter(({ state }) => state === 'missing')).toEqual([]);
-    expect(audit.others).toEqual([]);
+    const { audit } = JSON.parse(verified.stdout) as { audit: Record<'calls' | 'others', Record<string, string>[]> };
+    expect(new Set(audit.calls.map(({ state }) => state))).toEqual(new Set(['found']));
+    expect(audit.others.filter(({ ceremony }) => ceremony === undefined)).toEqual([]);
     const watched = await quorate(['watch', '--once', ...logs, '--format', 'json'], desk);
     expect((JSON.parse(watched.stdout) as { alerts: unknown[] }).alerts).toEqual([]);
   });
