@@ -24,7 +24,7 @@ const options = {
   'output': { value: 'FILE', description: 'the new public file (default: your-name.asc)' },
   ...passphraseOptions,
   'age-recipient': {
-    value: 'KEY',
+    value: 'RECIPIENT',
     repeat: true,
     description: 'protect the key with age instead of a passphrase: an age, SSH or plugin public key, or its file',
   },

@@ -183,7 +183,8 @@ describe('a key that age protects', () => {
   it('warns when no identity could test it', async () => {
     const laptop = await createLaptop(WITH_PROGRAMS);
     stock(laptop, 'ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-f', 'id']);
-    const { status, stderr } = await laptop.run(...INIT, '--age-recipient', 'id.pub');
+    const recipient = (await readFile(join(laptop.folder, 'id.pub'), 'utf8')).trim();
+    const { status, stderr } = await laptop.run(...INIT, '--age-recipient', recipient);
     expect([status, stderr]).toEqual([0, expect.stringContaining('Not tested')]);
   });
 });
