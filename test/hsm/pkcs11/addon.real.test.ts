@@ -24,8 +24,14 @@ it('says program-missing where neither copy loads', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'quorate-addon-'));
   try {
     const source = join(import.meta.dirname, '../../../src');
-    for (const part of ['core', 'hsm/pkcs11']) await mkdir(join(folder, 'src', part), { recursive: true });
-    for (const file of ['core/build.ts', 'core/defined.ts', 'core/errors.ts', 'hsm/pkcs11/addon.ts']) {
+    for (const part of ['core/platform', 'hsm/pkcs11']) await mkdir(join(folder, 'src', part), { recursive: true });
+    for (const file of [
+      'core/build.ts',
+      'core/defined.ts',
+      'core/errors.ts',
+      'core/platform/system.ts',
+      'hsm/pkcs11/addon.ts',
+    ]) {
       await copyFile(join(source, file), join(folder, 'src', file));
     }
     await writeFile(join(folder, 'package.json'), '{"type": "module"}');
