@@ -70,7 +70,9 @@ describe('imports', () => {
 
   it('leave the KMS plugin a small program of its own', () => {
     const reached = reachedFrom(['src/hsm/kms/main.ts', 'src/hsm/kms/thread.ts']);
-    expect(reached.filter((path) => !/^src\/(core\/[a-z-]+\.ts|hsm\/(kms|pkcs11)\/)/.test(path))).toEqual([]);
+    expect(
+      reached.filter((path) => !/^src\/(core\/(platform\/system|[a-z-]+)\.ts|hsm\/(kms|pkcs11)\/)/.test(path)),
+    ).toEqual([]);
   });
 
   it('leave the library quorate/node without dependencies', () => {
@@ -102,7 +104,9 @@ describe('imports', () => {
 
   it('load nothing but the command line at start', () => {
     const reached = reachedFrom([START]);
-    expect(reached.filter((path) => !/^src\/(cli|core\/[a-z-]+\.ts)/.test(path))).toEqual([]);
+    expect(reached.filter((path) => !/^src\/(cli|core\/(platform\/(system|memory)|[a-z-]+)\.ts)/.test(path))).toEqual(
+      [],
+    );
     const packages = imports.filter((i) => reached.includes(i.from) && !i.own && i.kind === 'static').map((i) => i.to);
     expect(packages.filter((name) => name !== 'commander')).toEqual([]);
   });
