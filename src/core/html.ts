@@ -46,9 +46,15 @@ export function code(text: string | undefined): Html | undefined {
   return text === undefined ? undefined : markup`<code>${text}</code>`;
 }
 
+/** A short value, such as a date or a name, that a table must not break across lines. */
+export function unbroken(text: string | undefined): Html | undefined {
+  return text === undefined ? undefined : markup`<span class="unbroken">${text}</span>`;
+}
+
 /** A list of names and values; entries without a value are left out. */
 export function facts(entries: readonly (readonly [string, Content])[]): Html {
   const known = entries.filter(([, value]) => value !== undefined && value !== '');
+  if (known.length === 0) return markup``;
   return markup`<dl>
     ${known.map(
       ([name, value]) =>
@@ -60,14 +66,25 @@ export function facts(entries: readonly (readonly [string, Content])[]): Html {
   </dl>`;
 }
 
-/** A table, which a narrow screen shows as one block a row. Columns that are empty in every row are left out. */
-export function table(columns: readonly string[], rows: readonly (readonly Content[])[]): Html {
+/**
+ * A table, which a narrow screen shows as one block a row. Columns that are empty in every row are left out.
+ * @param details for each row, long values such as digests: they get the table's full width below the row.
+ */
+export function table(
+  columns: readonly string[],
+  rows: readonly (readonly Content[])[],
+  details: readonly Html[] = [],
+): Html {
   const used = columns.map((_, index) => rows.some((row) => row[index] !== undefined && row[index] !== ''));
   const head = columns.map((column, index) =>
     used[index] === true ? markup`<th scope="col">${column}</th>` : undefined,
   );
   const cell = (value: Content, index: number): Html | undefined =>
     used[index] === true ? markup`<td data-name="${columns[index]}">${value}</td>` : undefined;
+  const detailRow = (detail: Html | undefined): Html | undefined =>
+    detail === undefined || detail.text === ''
+      ? undefined
+      : markup`<tr class="details"><td colspan="${used.filter(Boolean).length}">${detail}</td></tr> `;
   return markup`<table>
     <thead>
       <tr>
@@ -76,10 +93,10 @@ export function table(columns: readonly string[], rows: readonly (readonly Conte
     </thead>
     <tbody>
       ${rows.map(
-        (row) =>
+        (row, number) =>
           markup`<tr>
             ${columns.map((_, index) => cell(row[index], index))}
-          </tr> `,
+          </tr> ${detailRow(details[number])}`,
       )}
     </tbody>
   </table>`;
@@ -124,25 +141,40 @@ dl > div { display: grid; grid-template-columns: 11rem 1fr; gap: 0 1rem; padding
 dt { color: var(--soft); }
 dd { margin: 0; min-width: 0; }
 table { width: 100%; border-collapse: collapse; margin: .4rem 0; font-size: .93rem; }
-th, td { text-align: left; vertical-align: top; padding: .3rem .6rem .3rem 0; border-bottom: 1px solid var(--line); }
-th { font-weight: 600; color: var(--soft); }
+th, td { text-align: left; vertical-align: top; padding: .3rem 1.1rem .3rem 0; }
+td { border-top: 1px solid var(--line); }
+th { font-weight: 600; color: var(--soft); white-space: nowrap; }
+th:last-child, td:last-child { padding-right: 0; }
+td dl { margin: 0; overflow-wrap: anywhere; }
+td dl > div { grid-template-columns: 7rem 1fr; padding: 0; }
+.details td { border: 0; padding: 0 0 .5rem; }
+.unbroken { white-space: nowrap; }
+.summary { margin: 1rem 0; padding: .5rem 1rem; background: var(--tint); font-size: 1.1rem; }
 th, td { overflow-wrap: break-word; }
 code { overflow-wrap: anywhere; }
+.outputs dl > div { display: block; }
+.outputs dt { color: var(--ink); font-weight: 600; }
 .events { list-style: none; margin: .3rem 0; padding: 0; }
 .events > li { padding: .4rem 0 .4rem .8rem; border-left: 2px solid var(--line); margin-bottom: .4rem; }
 .events dl { font-size: .93rem; }
+.events dl > div { padding: 0; }
 .head { padding: .8rem 1rem; background: var(--tint); }
 .words { columns: 4; padding-left: 2.2rem; margin: .6rem 0 0; }
+.signatures { margin-top: 2.5rem; }
 .sign td { height: 3.2rem; }
+.sign th:last-child { width: 40%; }
 .box { display: inline-block; width: .9rem; height: .9rem; border: 1px solid var(--ink); vertical-align: -.1rem; }
-@media (max-width: 40rem) {
+@media screen and (max-width: 44rem) {
   body { padding: 1rem .8rem 3rem; }
   h1 { font-size: 1.4rem; }
   .rehearsal strong { font-size: 1.5rem; letter-spacing: .12em; }
   dl > div { display: block; padding: .25rem 0; }
   thead { position: absolute; width: 1px; height: 1px; overflow: hidden; clip-path: inset(50%); }
   table, tbody, tr, td { display: block; }
-  tr { padding: .4rem 0; border-bottom: 1px solid var(--line); }
+  tr { padding: .4rem 0; border-top: 1px solid var(--line); }
+  tr.details { padding: 0; border: 0; }
+  .details td::before { content: none; }
+  .unbroken { white-space: normal; }
   td { border: 0; padding: .1rem 0; }
   td:empty { display: none; }
   td::before { content: attr(data-name) ': '; color: var(--soft); }
@@ -154,10 +186,12 @@ code { overflow-wrap: anywhere; }
   :root { color-scheme: light; --ink: #000; --soft: #333; --paper: #fff; --line: #999; --tint: #fff; --good: #000;
     --bad: #000; --badtint: #fff; }
   @page { margin: 16mm 14mm; }
-  body { max-width: none; padding: 0; font-size: 10pt; }
+  html { font-size: 9.5pt; }
+  body { max-width: none; padding: 0; }
   h2, h3 { break-after: avoid; }
   tr, li, .head, .exception, dl > div { break-inside: avoid; }
-  .head { border: 1px solid #000; }
+  .details, .head { break-before: avoid; }
+  .head, .summary { border: 1px solid #000; }
   .signatures { break-before: page; }
 }
 `;

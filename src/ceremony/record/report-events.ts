@@ -1,7 +1,8 @@
+import { ROOT_TOKEN } from '../kinds/init/script.ts';
 import type { EventName, RecordLine } from './events.ts';
 import { code, type Content, facts, type Html, markup } from '../../core/html.ts';
 
-const ENVELOPE = new Set(['seq', 'time', 'prev', 'mode', 'event', 'step']);
+const ENVELOPE = new Set(['seq', 'time', 'prev', 'mode', 'event', 'step', 'who']);
 
 /** What each event is called on the page. A new event does not compile until it is here. */
 const TITLES: Readonly<Record<EventName, string>> = {
@@ -49,15 +50,26 @@ export function clock(time: string): string {
   return time.slice(11, 19);
 }
 
+/** `2027-01-12 10:04:31`. */
+export function dateTime(time: string): string {
+  return `${time.slice(0, 10)} ${clock(time)}`;
+}
+
 /** One event with every field that it has: nothing that is in the record is left out of the page. */
 export function eventItem(line: RecordLine): Html {
   const fields = Object.entries(line).filter(([name]) => !ENVELOPE.has(name));
   const entries = fields.flatMap(([name, value]) => fieldEntries(name, value as unknown));
   const kind = line.event === 'exception' || line.event === 'error' ? 'exception' : '';
   return markup`<li class="${kind}">
-    <strong>${TITLES[line.event]}</strong>
+    <strong>${title(line)}</strong>
     <span class="soft">${clock(line.time)} · event ${line.seq}</span> ${facts(entries)}
   </li> `;
+}
+
+function title(line: RecordLine): string {
+  const who = 'who' in line ? line.who : undefined;
+  if (line.event === 'share.issued' && who === ROOT_TOKEN) return 'Initial root token issued';
+  return who === undefined ? TITLES[line.event] : `${TITLES[line.event]}: ${who}`;
 }
 
 function fieldEntries(name: string, value: unknown): readonly (readonly [string, Content])[] {

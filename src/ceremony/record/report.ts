@@ -1,9 +1,11 @@
 import { linesOf, openingOf, type RecordLine } from './events.ts';
 import { canonicalJson, sha256 } from './line.ts';
 import { participants, signerName } from './participants.ts';
-import { clock, eventItem } from './report-events.ts';
+import { clock, dateTime, eventItem } from './report-events.ts';
+import { checksTable, divideChecks } from './report-checks.ts';
+import { summarise } from './report-summary.ts';
 import { code, facts, type Html, markup, page, section, table } from '../../core/html.ts';
-import { checks, closing, destruction, digest, environment, people, shares, shownNumber } from './report-tables.ts';
+import { closing, destruction, digest, environment, people, shares, threshold } from './report-tables.ts';
 import { digestWords } from './words.ts';
 
 /** Events with tables of their own. All others are told, whole, where they happened. */
@@ -23,14 +25,18 @@ export function renderReport(lines: readonly RecordLine[]): string {
         <strong>REHEARSAL</strong>Throwaway cluster and made-up keys: this proves nothing about a real one.
       </p> `
     : undefined;
+  const checks = divideChecks(lines);
   const body = markup`${banner}
     <p class="soft">Record of a key ceremony</p>
     <h1>${opened.title}</h1>
+    <div class="summary">${summarise(lines).map((sentence) => markup`<p>${sentence}</p> `)}</div>
     ${header(lines)} ${section('Exceptions', exceptions(lines))} ${section('Participants', people(lines))}
-    ${section('Environment', environment(lines))}
-    ${section('Checks before anybody acted', checks(lines))}
-    ${section('What happened', steps(lines))} ${section('Shares', shares(lines))}
-    ${section('Destruction and revocation', destruction(lines))} ${section('Closing', closing(lines))}
+    ${section('Opening checks', checksTable(checks.opening))}
+    ${section('What happened', steps(lines))}
+    ${section('Checks during the ceremony', checksTable(checks.during))}
+    ${section('Servers', environment(lines))} ${section('Shares', shares(lines))}
+    ${section('Destruction and revocation', destruction(lines))}
+    ${section('Closing checks', checksTable(checks.closing))} ${section('Result and outputs', closing(lines))}
     ${section('Head of the record', head(lines))}
     <div class="signatures">${banner}${section('Signatures', signatures(lines))}</div> `;
   return page(title, body);
@@ -41,7 +47,7 @@ function header(lines: readonly RecordLine[]): Html {
   const [closed] = linesOf(lines, 'ceremony.closed');
   const result =
     closed === undefined
-      ? markup`<span class="bad">NOT CLOSED: this ceremony goes on, or was broken off</span>`
+      ? markup`<span class="bad">NOT CLOSED: this ceremony was interrupted or is still running</span>`
       : markup`<span class="good">${closed.result}</span>`;
   return facts([
     ['result', result],
@@ -49,13 +55,11 @@ function header(lines: readonly RecordLine[]): Html {
     ['kind', opened.kind],
     ['mode', opened.mode === 'REHEARSAL' ? 'REHEARSAL' : 'production'],
     ['cluster', opened.cluster],
-    [
-      'shares, threshold',
-      opened.shares === undefined ? undefined : `${opened.shares}, ${shownNumber(opened.threshold)}`,
-    ],
+    ['namespace', opened.namespace],
+    ['threshold', threshold(opened)],
     ['place', opened.place],
-    ['began (UTC)', opened.time],
-    ['ended (UTC)', closed?.time],
+    ['began (UTC)', dateTime(opened.time)],
+    ['ended (UTC)', closed && dateTime(closed.time)],
     ['script file', opened.scriptFile],
     ['script', digest(opened.script)],
     ['quorate', markup`${opened.quorate.version}, build ${code(opened.quorate.build)}`],
@@ -70,7 +74,7 @@ function exceptions(lines: readonly RecordLine[]): Html {
     (check) =>
       markup`<div class="exception">
         <strong>Check ${check.code} failed: ${check.finding}</strong> ${facts([
-          ['UTC', check.time],
+          ['UTC', dateTime(check.time)],
           ['accepted', check.accepted ?? 'no'],
         ])}
       </div> `,
@@ -78,13 +82,13 @@ function exceptions(lines: readonly RecordLine[]): Html {
     line.event === 'error'
       ? markup`<div class="exception">
           <strong>Error ${line.code}: ${line.message}</strong> ${facts([
-            ['UTC', line.time],
+            ['UTC', dateTime(line.time)],
             ['step', line.step],
           ])}
         </div> `
       : markup`<div class="exception">
           <strong>${line.happened}</strong> ${facts([
-            ['UTC', line.time],
+            ['UTC', dateTime(line.time)],
             ['step', line.step ?? 'before or between the steps'],
             ['expected', line.expected],
             ['decision', line.decision],
@@ -166,8 +170,7 @@ function head(lines: readonly RecordLine[]): Html {
 function signatures(lines: readonly RecordLine[]): Html {
   const rows = participants(lines).map(({ name, roles }) => [
     markup`${name}<br /><span class="soft">${roles.join(', ')} · ${signerName(name)}.sig</span>`,
-    undefined,
-    markup`<span class="box"></span> I agree<br /><span class="box"></span> I do not agree`,
+    markup`<span class="unbroken"><span class="box"></span> I agree<br /><span class="box"></span> I do not agree</span>`,
     '\u00a0',
   ]);
   return markup`<p>I was present. The script was followed, except as noted above. This is a true record.</p>
@@ -176,6 +179,6 @@ function signatures(lines: readonly RecordLine[]): Html {
       quorate.
     </p>
     <div class="sign">
-      ${table(['name', 'SSH signature, when this page was made', 'statement', 'date and signature'], rows)}
+      ${table(['name', 'statement', 'date and signature'], rows)}
     </div> `;
 }

@@ -165,7 +165,7 @@ async function outputFindings(place: RecordPlace, record: ReadRecord): Promise<V
     present.includes(name) && (await readIfThere(join(place.folder, name))) !== make(record.lines);
   if (record.faults.length === 0) {
     if (await differs(REPORT_FILE, renderReport)) {
-      note(`${REPORT_FILE} is not what this quorate makes of the record: trust \`ceremony report\` instead`);
+      note(`${REPORT_FILE} was written by another version of quorate, or edited: read \`ceremony report\` instead`);
     }
     if (record.closed && (await differs(CHECK_FILE, checkText))) {
       note(`${CHECK_FILE} is not what this quorate writes: take the commands from the manual instead`);

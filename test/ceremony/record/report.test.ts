@@ -1,17 +1,39 @@
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
+import { kindSummaries } from '../../../src/ceremony/kinds.ts';
+import type { RecordEvent } from '../../../src/ceremony/record/events.ts';
+import { divideChecks } from '../../../src/ceremony/record/report-checks.ts';
+import { summarise } from '../../../src/ceremony/record/report-summary.ts';
 import { readSoundRecord } from '../../../src/ceremony/record/read.ts';
 import { markup } from '../../../src/core/html.ts';
 import { renderReport } from '../../../src/ceremony/record/report.ts';
 import { digestWords } from '../../../src/ceremony/record/words.ts';
-import { digestOf, everything, opened, temporary, writeRecord } from './samples.ts';
+import { accepted, closed, digestOf, everything, opened, temporary, writeRecord } from './samples.ts';
 
 const record = async (events = everything({ 'roster.yaml': digestOf('roster') }), mode?: 'REHEARSAL') => {
   const path = join(temporary(), 'record.jsonl');
   await writeRecord(path, events, mode);
   return await readSoundRecord(path);
 };
+
+const RELEASED_INIT = join(import.meta.dirname, '../../released/ceremonies/init/record.jsonl');
+const administrator: RecordEvent = { event: 'participant', role: 'administrator', name: 'Ada' };
+const started: RecordEvent = { event: 'step.started', step: '1', id: 'collect', title: 'collect', who: 'custodians' };
+const error = (code: string): RecordEvent => ({ event: 'error', code, message: code });
+const issued = (who: string): RecordEvent => ({
+  event: 'share.issued',
+  who,
+  file: 'issued/a',
+  ciphertext: digestOf(''),
+});
+const liveSet = (set: string): RecordEvent => ({
+  event: 'check',
+  code: 'live-set',
+  ok: true,
+  finding: set,
+  facts: { set },
+});
 
 /** What a reader sees, roughly: text without markup. */
 const visible = (page: string): string =>
@@ -78,6 +100,56 @@ describe('the report', () => {
     const text = visible(renderReport((await record([opened])).lines));
     expect(text).toContain('NOT CLOSED');
     expect(text).toContain('None was recorded');
+  });
+
+  test('opens with what was done, by whom, and with which result', async () => {
+    const text = visible(renderReport((await record([opened, administrator, started, accepted(1), closed()])).lines));
+    expect(text).toContain(
+      `${opened.title} On 12 January 2027, a ceremony was held to unseal the cluster "prod-eu", with a threshold of 3 of 5 shares. ` +
+        'It was run by Ada; Alice Example gave a share. It was completed without exceptions. ',
+    );
+  });
+
+  test.each<[string, readonly RecordEvent[]]>([
+    ['It failed before its first step (preflight-failed) and is not complete.', [error('preflight-failed')]],
+    ['It was stopped in step 1 (cancelled) and is not complete.', [started, error('cancelled')]],
+    ['It is not complete: the record ends in step 1, so it was interrupted or is still running.', [started]],
+    ['is not complete; the record does not show whether the new shares are valid.', [issued('Bo'), error('sealed')]],
+    ['is not complete; the new shares are valid.', [issued('Bo'), liveSet('new'), error('sealed')]],
+    ['is not complete; the new shares are invalid and open nothing.', [issued('Bo'), liveSet('old'), error('sealed')]],
+    [
+      'It was completed after 1 interruption, with 1 exception listed below.',
+      [error('cancelled'), { event: 'ceremony.resumed', from: digestOf(''), quorate: opened.quorate }, closed()],
+    ],
+  ])('sums up: %s', async (result, events) => {
+    const { lines } = await record([opened]);
+    const more = events.map((event, index) => ({ ...event, seq: index + 2, time: lines[0]?.time ?? '', prev: 'none' }));
+    expect(summarise([...lines, ...more])[2]).toContain(result);
+  });
+
+  test('calls a rehearsal one in its first sentence', async () => {
+    expect(summarise((await record([opened], 'REHEARSAL')).lines)[0]).toContain('a rehearsal was held');
+  });
+
+  test('has a plain purpose for every kind of ceremony', async () => {
+    for (const { name: kind } of kindSummaries()) {
+      expect(summarise((await record([{ ...opened, kind }])).lines)[0]).not.toContain(`run a ${kind} script`);
+    }
+  });
+
+  test('does not take the root token of a released init for a share', async () => {
+    const text = visible(renderReport((await readSoundRecord(RELEASED_INIT)).lines));
+    expect(text).toContain('Dana Example and Eli Example; Wanda');
+    expect(text).not.toContain('not proved readable');
+  });
+
+  test('separates opening from closing checks', async () => {
+    const { lines } = await readSoundRecord(RELEASED_INIT);
+    const codes = (checks: readonly { readonly code: string }[]): string[] => checks.map(({ code }) => code);
+    const { opening, during, closing } = divideChecks(lines);
+    expect(codes(opening)).toContain('uninitialised');
+    expect([codes(during), codes(closing)]).toEqual([['audit'], ['root-tokens']]);
+    expect(divideChecks(lines.slice(0, -1)).closing).toEqual([]);
   });
 
   test('is the same for the same record', async () => {
