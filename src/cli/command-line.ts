@@ -3,7 +3,7 @@ import { defined } from '../core/defined.ts';
 import { type Command, COMMON_OPTIONS, type Entry, type Given } from './command.ts';
 import { programOf } from './command-line/program.ts';
 import { waitForSecretPipes } from './command-line/secret-pipes.ts';
-import { refuseSecretWords } from './command-line/secret-words.ts';
+import { refuseSecretWords, secretWordWarning } from './command-line/secret-words.ts';
 import { createContext, type Streams } from './context.ts';
 import { version } from '../core/build.ts';
 import { EXIT, QuorateError } from '../core/errors.ts';
@@ -29,11 +29,17 @@ export async function runCommandLine(
   const others = end === -1 ? [] : argv.slice(end);
   const asksForHelp = own[0] === 'help' || own.some((word) => HELP.has(word));
   const words = asksForHelp ? own.filter((word, index) => !HELP.has(word) && (index > 0 || word !== 'help')) : argv;
-  if (!asksForHelp && streams.stderr.isTTY) await waitForSecretPipes(own);
+  if (!asksForHelp && streams.stderr.isTTY) await waitForSecretPipes(own, streams.cwd);
 
   const path: string[] = [];
   let failure: number | undefined;
   let exit: number = EXIT.done;
+  const valueTypes = new Map<string, string>();
+  const warnOfSecrets = (given: readonly string[]): void => {
+    const warning = secretWordWarning(given, valueTypes);
+    if (warning !== '') streams.stderr.write(warning);
+  };
+  const progress = { isParsed: false };
   const program = programOf(table, version, streams, {
     get help() {
       return asksForHelp ? streams.stdout : streams.stderr;
@@ -41,12 +47,15 @@ export async function runCommandLine(
     found: (name, entry, verb) => {
       path.push(name);
       failure = entry.failure;
+      for (const { long = '', flags } of verb.options) valueTypes.set(long, /<(.+)>/.exec(flags)?.[1] ?? '');
       if (asksForHelp && entry.load !== undefined) verb.help();
       const mistaken = asksForHelp ? undefined : singleDash(own);
       if (mistaken !== undefined) throw mistaken;
     },
     run: async (command, given, repeated) => {
+      progress.isParsed = true;
       refuseSecretWords(command, given, Math.max(others.length - 1, 0));
+      warnOfSecrets(own);
       for (const name of repeated)
         streams.stderr.write(`warning  --${name} is given more than once: the last one is used\n`);
       exit = await run(command, given, streams);
@@ -56,6 +65,7 @@ export async function runCommandLine(
     await program.parseAsync(words, { from: 'user' });
     return exit;
   } catch (error) {
+    if (!progress.isParsed) warnOfSecrets(failure === undefined ? argv : own);
     if (error instanceof CommanderError) {
       if (error.exitCode === 0) return EXIT.done;
       // The names that may follow, in place of an error.

@@ -1,13 +1,25 @@
 import type { Command, Given } from '../command.ts';
 import { QuorateError } from '../../core/errors.ts';
+import { hangingLines } from '../../core/layout.ts';
 import { isSecretWord } from '../../core/secret-shapes.ts';
 
-/** What is given for these looks like a share and is public. */
-const PUBLIC = new Set(['SHA256', 'HASH', 'HEX', 'KEY', 'INDEX', 'RUN']);
+/** Values of these types look like a share and are public. */
+const PUBLIC = new Set(['HEX', 'KEY', 'INDEX', 'RUN']);
+const DIGEST_TYPES = new Set(['SHA256', 'HASH']);
+/** At most 32 bytes. A share has 33. */
+const DIGEST = /^(?:[0-9a-f]{1,64}|[A-Za-z0-9+/]{43}=)$/i;
+const SHARE = /^(?:[0-9a-f]{66}|[A-Za-z0-9+/]{44})$/i;
+/** Arguments that belong to a program that quorate runs. */
+const PROGRAM_ARGUMENTS = new Set(['CMD', 'COMMAND', 'WORD']);
+
+const HISTORY_ADVICE =
+  "If it is one, it is now in your shell's history. Delete that line (bash: history -d NUMBER; zsh: exit, then edit " +
+  '~/.zsh_history) and treat it as compromised: have the administrator rotate the shares or revoke the token. ' +
+  'Give a share at the hidden prompt or with --share-file.';
 
 /**
  * Refuses, without repeating it, a share or a token in the place of something else, which errors, titles and records
- * would show. The last `others` arguments are not quorate's, but those of a program that it is to run.
+ * would show. `others` counts the arguments after --, which are not checked if they are another program's.
  * @throws QuorateError `usage`.
  */
 export function refuseSecretWords(
@@ -15,18 +27,38 @@ export function refuseSecretWords(
   { args, values }: Given,
   others: number,
 ): void {
-  args.slice(0, args.length - others).forEach((word, index) => {
-    check((named[index] ?? named.at(-1))?.name ?? 'an argument', word);
+  const runsProgram = PROGRAM_ARGUMENTS.has(named.at(-1)?.name ?? '');
+  args.slice(0, args.length - (runsProgram ? others : 0)).forEach((word, index) => {
+    if (isSecretValue(word)) throw refusal((named[index] ?? named.at(-1))?.name ?? 'an argument');
   });
   for (const [name, value] of Object.entries(values)) {
-    if (PUBLIC.has(options[name]?.value ?? '')) continue;
-    for (const word of [value].flat()) if (typeof word === 'string') check(`--${name}`, word);
+    const isSecret = (word: unknown): boolean => typeof word === 'string' && isSecretValue(word, options[name]?.value);
+    if ([value].flat().some(isSecret)) throw refusal(`--${name}`);
   }
 }
 
-function check(place: string, word: string): void {
-  if (!isSecretWord(word)) return;
-  throw new QuorateError('usage', `${place}: this looks like a share or a token, and is not shown`, {
-    hint: 'If it is one, treat it as compromised: it is in the history of your shell now. If it names a file, begin with ./',
+/**
+ * The warning for a share or a token that `refuseSecretWords` does not see: in a command line that cannot be parsed or
+ * asks for help, in an option that a later one overrides, or in NAME=VALUE. Empty if there is none.
+ * @param valueTypes the type of each known option's value, by the option's long form.
+ */
+export function secretWordWarning(words: readonly string[], valueTypes: ReadonlyMap<string, string>): string {
+  const hasSecret = words.some((word, index) => {
+    const [, option = words[index - 1] ?? '', value = word] = /^(-[\w-]+)=(.*)$/s.exec(word) ?? [];
+    const assigned = /^[^=]+=(.+)$/.exec(value)?.[1] ?? '';
+    return isSecretValue(value, valueTypes.get(option)) || (SHARE.test(assigned) && isSecretWord(assigned));
+  });
+  if (!hasSecret) return '';
+  return `${hangingLines('warning  ', `An argument looks like a share or a token. ${HISTORY_ADVICE}`).join('\n')}\n`;
+}
+
+function isSecretValue(word: string, type = ''): boolean {
+  const isPublic = PUBLIC.has(type) || (DIGEST_TYPES.has(type) && DIGEST.test(word));
+  return !isPublic && isSecretWord(word);
+}
+
+function refusal(position: string): QuorateError {
+  return new QuorateError('usage', `${position}: this looks like a share or a token, and is not shown`, {
+    hint: `${HISTORY_ADVICE} If it names a file, begin with ./`,
   });
 }

@@ -1,9 +1,13 @@
-import { fstatSync, read } from 'node:fs';
+import { fstatSync, promises, read, statSync } from 'node:fs';
+import type { FileHandle } from 'node:fs/promises';
 
 const PIPE_POLL_INTERVAL_MS = 25;
 
 /** The bytes that `waitForInput` has taken from each descriptor, until `readDescriptor` returns them. */
 const firstBytes = new Map<number, Buffer>();
+
+/** The pipes that `waitForPipe` has opened, by path. A pipe cannot be opened again once its writer has exited. */
+export const openPipes = new Map<string, FileHandle>();
 
 /** Reads into `buffer` from `offset` on, and waits for a slow writer. Returns the number of bytes, 0 at the end. */
 export async function readDescriptor(descriptor: number, buffer: Buffer, offset: number): Promise<number> {
@@ -36,5 +40,17 @@ export async function waitForInput(descriptor: number): Promise<void> {
     firstBytes.set(descriptor, first.subarray(0, await readDescriptor(descriptor, first, 0)));
   } catch {
     // The command reports a descriptor that cannot be read.
+  }
+}
+
+/** Waits in the same way if `path` is a pipe, such as a FIFO or a shell's `<(command)`. */
+export async function waitForPipe(path: string): Promise<void> {
+  try {
+    if (openPipes.has(path) || !statSync(path).isFIFO()) return;
+    const handle = await promises.open(path, 'r');
+    openPipes.set(path, handle);
+    await waitForInput(handle.fd);
+  } catch {
+    // The command reports a file that cannot be read.
   }
 }

@@ -12,7 +12,7 @@ import {
 import type { FileHandle } from 'node:fs/promises';
 import { dirname, extname, relative, sep } from 'node:path';
 import { isQuorateError, QuorateError } from '../errors.ts';
-import { readDescriptor } from './descriptor.ts';
+import { openPipes, readDescriptor } from './descriptor.ts';
 import { fileError, isFileFault } from './file-faults.ts';
 import { Secret } from '../secret.ts';
 import { decodeExactly, decodeText, toUtf8, withoutLineEnds, wordIn } from '../text.ts';
@@ -244,23 +244,27 @@ async function readWhole(path: string, limit: number, check: (stat: Stats) => vo
   } catch (error) {
     throw fileError(path, error);
   }
-  const handle = await promises.open(path, 'r').catch((error: unknown) => {
-    throw fileError(path, error);
-  });
+  const handle =
+    openPipes.get(path) ??
+    (await promises.open(path, 'r').catch((error: unknown) => {
+      throw fileError(path, error);
+    }));
   try {
     const stat = await handle.stat();
     check(stat);
+    openPipes.delete(path);
     if (stat.isDirectory()) throw new QuorateError('file-invalid', `${path} is a folder, not a file`);
     const buffer = Buffer.allocUnsafeSlow(limit + 1);
     let length = 0;
     while (length < buffer.length) {
-      const { bytesRead } = await handle.read(buffer, length, buffer.length - length);
+      const bytesRead = await readDescriptor(handle.fd, buffer, length);
       if (bytesRead === 0) break;
       length += bytesRead;
     }
     return takeFrom(buffer, length, path, limit);
   } finally {
-    await handle.close();
+    // A pipe that `check` refused stays open: its content may still be read as an encrypted message.
+    if (!openPipes.has(path)) await handle.close();
   }
 }
 

@@ -14,11 +14,20 @@ const TYPING_DELAY_MS = 1500;
 
 const shared = sharedCluster({ peers: 1, shares: 1, threshold: 1, unsealed: false });
 
+const DECRYPT = '"$0" custodian decrypt alice.pgp';
+const PIPE = `${DECRYPT} | "$0" unseal --share-fd 0`;
+const SUBSTITUTION = `"$0" unseal --share-file <(${DECRYPT})`;
+const FIFO = `mkfifo -m 600 fifo; ${DECRYPT} > fifo & "$0" unseal --share-file=fifo`;
+
 it.each([
-  ['fails', '--ca missing.pem', 2],
-  ['unseals', '', 0],
-])('unseal leaves the terminal to pinentry until the share arrives, and then %s', async (_name, options, status) => {
+  [PIPE, '--ca missing.pem', 2],
+  [SUBSTITUTION, '--ca missing.pem', 2],
+  [PIPE, '', 0],
+  [SUBSTITUTION, '', 0],
+  [FIFO, '', 0],
+])('leaves the terminal to pinentry until the share arrives: %s %s', async (command, options, status) => {
   const { cluster, shares } = shared();
+  await cluster.restart(0);
   const [home, cwd] = [await gnupgHome(), await temporaryFolder()];
   onTestFinished(() => home.remove());
   await home.gpg('--passphrase', PASSPHRASE, '--quick-generate-key', 'alice@example.org', 'future-default');
@@ -37,8 +46,7 @@ it.each([
     BAO_ADDR: cluster.peers[0]?.address ?? '',
     ...(options === '' ? { BAO_CACERT: cluster.caFile } : {}),
   };
-  const pipeline = `"$0" custodian decrypt alice.pgp | "$0" unseal --share-fd 0 ${options}`;
-  const terminal = openTerminal('/bin/sh', ['-c', pipeline, LAUNCHER], { cwd, env, columns: 80, rows: 24 });
+  const terminal = openTerminal('bash', ['-c', `${command} ${options}`, LAUNCHER], { cwd, env, columns: 80, rows: 24 });
   await terminal.waitFor('Passphrase');
   await pause(TYPING_DELAY_MS);
   expect(terminal.raw().toString()).not.toMatch(/peer|127\.0\.0\.1|file-missing/);

@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto';
+import { PassThrough } from 'node:stream';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { COMMANDS } from '../../../src/cli/command-table.ts';
+import { COMMANDS, main } from '../../../src/cli/command-table.ts';
 import { refuseSecretWords } from '../../../src/cli/command-line/secret-words.ts';
 import type { Command, Entry } from '../../../src/cli/command.ts';
 import { QuorateError } from '../../../src/core/errors.ts';
@@ -14,19 +15,8 @@ const SECRETS = {
   'a token of OpenBao': 's.Qm3xZ8rT1vKp7LwN2cYb5HdA',
 };
 
-/** What looks like a share and is none: digests, commitments, names of keys and credentials. */
-const PUBLIC = [
-  'commitment',
-  'head',
-  'id',
-  'idempotency-key',
-  'index',
-  'key-id',
-  'oaep-hash',
-  'pin',
-  'run',
-  'signature',
-];
+/** What looks like a share and is none: commitments, names of keys and credentials. */
+const PUBLIC = ['commitment', 'id', 'idempotency-key', 'index', 'key-id', 'run', 'signature'];
 
 const commands = new Map<string, Command>();
 
@@ -50,6 +40,24 @@ function refusal(command: Command, args: readonly string[], values: Readonly<Rec
   }
 }
 
+/** Everything that a command line prints, without line breaks. */
+async function run(argv: readonly string[]): Promise<string> {
+  const stream = new PassThrough().setEncoding('utf8') as unknown as NodeJS.ReadStream & NodeJS.WriteStream;
+  const { signal } = new AbortController();
+  await main(argv, { env: {}, cwd: '/nonexistent', stdin: stream, stdout: stream, stderr: stream, signal });
+  return String(stream.read()).replaceAll(/\s+/g, ' ');
+}
+
+it('warns of a share in NAME=VALUE', async () => {
+  expect(await run(['init', '--custodian', `Alice=${share.toString('hex')}`])).toContain("shell's history");
+});
+
+it('does not take a digest for a share when the command line has another error', async () => {
+  const printed = await run(['ceremony', 'verify', '--head', bytes.subarray(0, 32).toString('hex'), '--unknown']);
+  expect(printed).toContain('unknown option');
+  expect(printed).not.toContain('history');
+});
+
 describe.each(Object.entries(SECRETS))('%s in the wrong place', (_name, secret) => {
   it('is refused by every option of every command, and not repeated', () => {
     const passed = new Set<string>();
@@ -66,10 +74,32 @@ describe.each(Object.entries(SECRETS))('%s in the wrong place', (_name, secret) 
   });
 
   it('is refused among the arguments, but for those of another program', () => {
-    for (const command of commands.values()) {
-      expect(refusal(command, ['x', secret], {})).toMatch(/^usage /);
-      expect(refusal(command, ['x', secret], {}, 1)).toBeUndefined();
-    }
+    for (const command of commands.values()) expect(refusal(command, ['x', secret], {})).toMatch(/^usage .*history/);
+    const passing = [...commands].filter(([, command]) => refusal(command, ['x', secret], {}, 1) === undefined);
+    expect(passing.map(([name]) => name).sort()).toEqual([
+      ...['completion', 'db exec', 'deploy kubernetes', 'deploy systemd', 'exec', 'node boot', 'secrets rotate'],
+    ]);
+  });
+
+  it.each([
+    'SECRET',
+    'operator unseal SECRET',
+    'unseal SECRET',
+    'unseal -- SECRET',
+    'unseal --share SECRET',
+    'unseal --key=SECRET',
+    'unseal -key=SECRET',
+    'unseal --format SECRET',
+    'unseal SECRET --help',
+    'unseal --pin SECRET',
+    '--config SECRET unseal',
+    'custodian SECRET',
+    'custodian decrypt -- SECRET',
+    'status --cluster SECRET --cluster prod',
+  ])('gets one warning about the history in: quorate %s', async (line) => {
+    const printed = await run(line.replace('SECRET', secret).split(' '));
+    expect(printed.match(/shell's history/g)).toHaveLength(1);
+    expect(printed).not.toContain(secret.slice(4, 16));
   });
 });
 
