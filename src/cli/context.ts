@@ -12,9 +12,10 @@ import type { Programs } from '../core/programs/programs.ts';
 import type { TakeSignals } from './process-guard.ts';
 import type { SecretOutput } from './terminal/secret-output.ts';
 import type { Format, Output, Prompts } from './terminal/terminal.ts';
+import { isQuorateError } from '../core/errors.ts';
 import type { Secret } from '../core/secret.ts';
 import type { HeldLogin } from '../vault/login/held.ts';
-import type { Surroundings } from '../vault/login/method.ts';
+import { MAX_TYPED_PASSWORDS, type Surroundings } from '../vault/login/method.ts';
 import type { ClusterLogin, Login } from '../vault/login/outcome.ts';
 import type { Entered } from '../vault/namespace.ts';
 import type { Peer } from '../vault/peer.ts';
@@ -152,19 +153,26 @@ export async function createContext(
   ): Promise<Login> => {
     const { login } = await import('../vault/login/login.ts');
     if (auth.method === 'jwt' && auth.variable !== undefined) spent.add(auth.variable);
-    const password = async (): Promise<Secret> =>
-      context.prompts.secret('Password', { instead: 'password-file in quorate.yaml' });
+    let passwordCount = 0;
+    const password = async (): Promise<Secret> => {
+      passwordCount += 1;
+      const user = auth.method === 'userpass' ? `${auth.username} (auth/${auth.mount})` : 'the user';
+      return context.prompts.secret(`Password of ${user} on ${peer.name}`, {
+        instead: 'password-file in quorate.yaml',
+      });
+    };
     // Whoever logs in after an interruption clears away what was begun.
     const heard = cancel ?? (signal.aborted ? new AbortController().signal : signal);
-    return login(peer, auth, {
-      env,
-      home: env['HOME'] ?? homedir(),
-      signal: heard,
-      password,
-      unchecked,
-      unwrapped,
-      refusals,
-    });
+    const home = env['HOME'] ?? homedir();
+    for (;;) {
+      try {
+        return await login(peer, auth, { env, home, signal: heard, password, unchecked, unwrapped, refusals });
+      } catch (error) {
+        if (!isQuorateError(error, 'denied') || passwordCount === 0 || passwordCount >= MAX_TYPED_PASSWORDS)
+          throw error;
+        context.output.warn(error.message);
+      }
+    }
   };
   const keep = (cluster: ConnectedCluster): ConnectedCluster => {
     connected.push(...cluster.peers);

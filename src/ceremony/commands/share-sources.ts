@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { shareAt } from '../share.ts';
 import type { Context } from '../../cli/context.ts';
+import { announceGpg, type KeyUse } from '../../cli/terminal/key-prompts.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { readBounded, readSecretDescriptor, readSecretFile } from '../../core/files/files.ts';
 import type { GpgOptions } from '../../core/programs/gpg.ts';
@@ -112,13 +113,20 @@ export async function readNamedFile(
 
 /**
  * What people type between questions is neither shown nor kept from now on: whoever pastes a share before they are asked
- * must not see it on the screen. The gpg that is returned may ask at this terminal meanwhile.
+ * must not see it on the screen. The gpg that is returned may ask at this terminal meanwhile, after a line that names
+ * the key and its use.
  */
-export function quietTerminal({ prompts }: Pick<Context, 'prompts'>, gpg: Programs['gpg']): Programs['gpg'] {
+export function quietTerminal(
+  context: Pick<Context, 'prompts' | 'output'>,
+  gpg: Programs['gpg'],
+  use: KeyUse = { object: 'your share' },
+): Programs['gpg'] {
+  const { prompts } = context;
   prompts.quiet(true);
   return {
     ...gpg,
     async decrypt(message, options) {
+      announceGpg(context, use);
       prompts.quiet(false);
       try {
         return await gpg.decrypt(message, options);

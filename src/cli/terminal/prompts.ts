@@ -3,7 +3,9 @@ import { styleText } from 'node:util';
 import type { createPromptModule } from 'inquirer';
 import { LeftAtPrompt, QuorateError } from '../../core/errors.ts';
 import { Secret } from '../../core/secret.ts';
+import { looksSecret } from '../../core/secret-shapes.ts';
 import { createPasting, type Pasting } from './pasting.ts';
+import { findTypedPath, type Variables } from './shell-path.ts';
 import type { Expected, PromptOptions, Prompts } from './terminal.ts';
 import { createMemory, knownIn, looksLikePassword, strayAnswer, veiled } from './veil.ts';
 
@@ -12,6 +14,7 @@ interface PromptStreams {
   readonly stdin: NodeJS.ReadStream;
   readonly stderr: NodeJS.WriteStream;
   readonly signal: AbortSignal;
+  readonly env?: Variables;
 }
 
 type Question = Record<string, unknown> & { readonly type: string; readonly message: string };
@@ -19,12 +22,14 @@ type Question = Record<string, unknown> & { readonly type: string; readonly mess
 type PromptModule = Pick<ReturnType<typeof createPromptModule>, 'prompts'>;
 
 const YES_OR_NO = ['yes', 'no'];
+/** The name is not repeated: it may be a password that was typed at the wrong prompt. */
+const NO_SUCH_FILE = 'That file does not exist. Type its path again, or drag the file here.';
 
 /**
  * Prompts by inquirer, loaded with the first question. inquirer prints control codes into pipes (observed on
  * 14.2.5), so without a terminal on both ends nothing is asked and `terminal-needed` is thrown.
  */
-export function createPrompts({ stdin, stderr, signal }: PromptStreams): Prompts {
+export function createPrompts({ stdin, stderr, signal, env = {} }: PromptStreams): Prompts {
   const interactive = stdin.isTTY && stderr.isTTY;
   if (interactive) outliveItsTerminal(stdin);
   const hush = createHush(stdin);
@@ -76,7 +81,7 @@ export function createPrompts({ stdin, stderr, signal }: PromptStreams): Prompts
     check: (text: string) => true | string = () => true,
     final?: (text: string) => string,
   ): Question {
-    const known = knownIn(expected);
+    const known = knownIn(expected, env);
     const done = final ?? (expected === 'words' ? String : (text: string) => veiled(text, known));
     let doubted: string | undefined;
     const doubt = (text: string): string | undefined => {
@@ -89,7 +94,7 @@ export function createPrompts({ stdin, stderr, signal }: PromptStreams): Prompts
       type: 'input',
       message,
       // What was not taken need not be deleted star by star.
-      ...(expected === 'words' ? { theme: { validationFailureMode: 'clear' } } : {}),
+      ...(expected === 'words' || 'path' in expected ? { theme: { validationFailureMode: 'clear' } } : {}),
       validate: (text: string) => (expected === 'words' ? doubt(text) : undefined) ?? check(text),
       transformer: (text: string, { isFinal }: { readonly isFinal: boolean }) =>
         isFinal ? styleText('cyan', done(text)) : veiled(text, known),
@@ -124,8 +129,17 @@ export function createPrompts({ stdin, stderr, signal }: PromptStreams): Prompts
     },
     text: async (message, options = {}) => {
       const { initial, check, expects = 'words' } = options;
-      const question = visible(message, expects, check);
-      return String(await ask(initial === undefined ? question : { ...question, default: initial }, options)).trim();
+      const folder = typeof expects === 'object' && 'path' in expects ? expects.path : undefined;
+      const findPath = (text: string): string | undefined =>
+        folder === undefined ? undefined : findTypedPath(text, folder, env);
+      const question = visible(message, expects, (text) => {
+        const path = findPath(text);
+        // A share that is pasted in place of its file is left to the caller.
+        if (folder !== undefined && path === undefined && text.trim() !== '' && !looksSecret(text)) return NO_SUCH_FILE;
+        return check?.(path ?? text) ?? true;
+      });
+      const answer = String(await ask(initial === undefined ? question : { ...question, default: initial }, options));
+      return findPath(answer) ?? answer.trim();
     },
     confirm: async (message, options) => {
       // inquirer's own question of this kind shows whatever is typed.

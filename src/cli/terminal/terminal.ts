@@ -81,7 +81,8 @@ export interface Prompts {
 
 /**
  * What an answer may be: words of people, the path of a file that is there (seen from a folder), a text that begins so,
- * or one of some answers, of which there may be none.
+ * or one of some answers, of which there may be none. A path is read as a shell would read it and returned expanded; the
+ * prompt asks again until the file exists or the answer is empty.
  */
 export type Expected =
   | 'words'

@@ -2,6 +2,7 @@ import { createHmac, randomBytes } from 'node:crypto';
 import { readdirSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { looksSecret } from '../../core/secret-shapes.ts';
+import { expandPath, type Variables } from './shell-path.ts';
 import type { Expected } from './terminal.ts';
 
 /**
@@ -16,9 +17,9 @@ type Known = (text: string) => number;
 const TOO_FEW = 3;
 
 /** What is known of an answer to a question that expects this. */
-export function knownIn(expected: Expected): Known {
+export function knownIn(expected: Expected, env: Variables = {}): Known {
   if (expected === 'words') return plainWords;
-  if ('path' in expected) return pathFrom(expected.path);
+  if ('path' in expected) return shellPathFrom(expected.path, env);
   const fits =
     'start' in expected
       ? (text: string) => text.startsWith(expected.start) || expected.start.startsWith(text)
@@ -30,6 +31,19 @@ export function knownIn(expected: Expected): Known {
 export function veiled(text: string, known: Known): string {
   const seen = Math.min(known(text), text.length);
   return `${text.slice(0, seen)}${'*'.repeat(text.length - seen)}`;
+}
+
+/** The part of a path that leads to an existing file, read literally or as a shell would. */
+function shellPathFrom(folder: string, env: Variables): Known {
+  const literal = pathFrom(folder);
+  const leadsToFile = (text: string): boolean => {
+    const path = expandPath(text, env);
+    return path !== '' && literal(path) === path.length;
+  };
+  return (text) => {
+    const known = [text, text.slice(0, text.lastIndexOf('/') + 1)].find(leadsToFile) ?? '';
+    return Math.max(literal(text), known.length);
+  };
 }
 
 /** As much as leads to something that is there. */

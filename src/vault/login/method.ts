@@ -5,6 +5,9 @@ import type { QuorateError } from '../../core/errors.ts';
 import type { Secret } from '../../core/secret.ts';
 import type { Login } from './outcome.ts';
 
+/** Below the five failures after which both servers lock a user out by default. */
+export const MAX_TYPED_PASSWORDS = 3;
+
 /** Where a login looks for what the settings do not hold. */
 export interface Surroundings {
   readonly env: Environment;

@@ -77,6 +77,19 @@ describe('quorate drill at a terminal, with a password that is typed', () => {
     await expectNothingLeft();
   });
 
+  it('names the user, and asks again after a wrong password', async () => {
+    const [one = '', two = ''] = shared().shares;
+    const terminal = open('drill');
+    await terminal.waitFor(asks(String.raw`Password of \w+ \(auth/userpass\) on peer-1`));
+    terminal.enter('mistyped');
+    await terminal.waitFor(/refused the credentials[^]*^\? Password/m);
+    terminal.enter(PASSWORD);
+    await give(terminal, 1, one);
+    await give(terminal, 2, two);
+    expect((await terminal.exit).code, terminal.screen()).toBe(0);
+    await expectNothingLeft();
+  });
+
   it('asks for it once, goes on at its question when it was put aside with Ctrl-Z, and revokes the login at the end', async () => {
     const [one = '', two = ''] = shared().shares;
     // Only a shell with job control brings it back.

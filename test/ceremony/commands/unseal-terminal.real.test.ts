@@ -81,13 +81,9 @@ describe('quorate unseal at a terminal', () => {
     await terminal.waitFor(asks('File with the share'));
     terminal.enter('nowhere');
     await terminal.waitFor('does not exist');
-    await writeFile(join(folder, 'cleo.share'), share(2), { mode: 0o600 });
-    await terminal.waitFor(asks('Share 3 of 3'));
-    terminal.press('enter');
-    await terminal.waitFor(asks('.*\\(hidden'));
-    terminal.press('enter');
-    await terminal.waitFor(asks('File with the share'));
-    terminal.enter('cleo.share');
+    await writeFile(join(folder, 'cleo (1).share'), share(2), { mode: 0o600 });
+    // As a terminal inserts a file that is dragged into it.
+    terminal.enter(String.raw`cleo\ \(1\).share `);
     const screen = await terminal.waitFor('1 of 1 peers unsealed.');
     expect((await terminal.exit).code).toBe(0);
     expect(await standings(shared())).toEqual([OPEN]);

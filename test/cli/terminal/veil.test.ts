@@ -63,6 +63,16 @@ describe('what is seen of an answer', () => {
     ]);
   });
 
+  it('is a path in the syntax of a shell as far as it leads to something', () => {
+    const seen = (text: string): string => veiled(text, knownIn({ path: '/' }, { HOME: folder }));
+    expect(['~/alice.share ', '"$HOME/records/bo.pgp"', '~/records/x1', "'x7Kp"].map(seen)).toEqual([
+      '~/alice.share ',
+      '"$HOME/records/bo.pgp"',
+      '~/records/**',
+      '*****',
+    ]);
+  });
+
   it('is all of what people say', () => {
     for (const text of [
       'Alice, Bo and Jean-Luc O’Neill',

@@ -3,6 +3,7 @@ import { isQuorateError, QuorateError } from '../../../core/errors.ts';
 import { readSecretFile, readText, replaceFile } from '../../../core/files/files.ts';
 import type { Secret } from '../../../core/secret.ts';
 import { loginAt } from '../../../vault/login/outcome.ts';
+import { MAX_TYPED_PASSWORDS } from '../../../vault/login/method.ts';
 import type { Session } from '../../../vault/peer.ts';
 import { keepSecretId, roleData, TOKEN_TTL } from '../../approle.ts';
 import { applyWrites } from '../../first-writes.ts';
@@ -13,6 +14,10 @@ import { type CeremonyLogin, ROLE_ID_FILE } from './login.ts';
 /** The password of a ceremony login, kept from when it was chosen or first asked for until the ceremony needs it no more. */
 export class KnownPassword {
   #password: Secret | undefined;
+
+  isKnown(): boolean {
+    return this.#password !== undefined;
+  }
 
   learn(password: Secret): void {
     this.forget();
@@ -50,6 +55,20 @@ export async function makeLogin(run: Run, root: Session, login: CeremonyLogin, k
 
 /** A session of the ceremony login on the active peer. The caller revokes it. @throws `no-way-back` when it cannot log in. */
 export async function loginAs(run: Run, login: CeremonyLogin, known: KnownPassword): Promise<Session> {
+  const isTyped = login.method === 'userpass' && !known.isKnown();
+  for (let attempt = 1; ; attempt += 1) {
+    try {
+      return await loginOnce(run, login, known);
+    } catch (error) {
+      // A refusal forgets the password, so that the next attempt asks for it.
+      const isMistyped = isTyped && !known.isKnown() && isQuorateError(error, 'no-way-back');
+      if (!isMistyped || attempt === MAX_TYPED_PASSWORDS) throw error;
+      run.people.say(`  ${error.message}`);
+    }
+  }
+}
+
+async function loginOnce(run: Run, login: CeremonyLogin, known: KnownPassword): Promise<Session> {
   const peer = await activePeer(run);
   const { path, body, secrets } = await credentials(run, login, known);
   try {

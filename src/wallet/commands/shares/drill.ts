@@ -1,6 +1,7 @@
 import { resolve } from 'node:path';
 import { defineCommand } from '../../../cli/command.ts';
 import type { Context } from '../../../cli/context.ts';
+import { announceGpg, promptingSshKeygen } from '../../../cli/terminal/key-prompts.ts';
 import { EXIT, type Exit, QuorateError } from '../../../core/errors.ts';
 import { shownPath, tableLines } from '../../../core/layout.ts';
 import { readDrills, recordDrill } from '../../backup/drill.ts';
@@ -77,6 +78,7 @@ async function drill(
           : `Its fingerprint is ${custodian.ssh}.`,
     });
   }
+  announceGpg(context, { owner: custodian.name, object: 'the backup piece' });
   const piece = await gpg.decrypt(await readBackupFile(folder, pieceFile(custodian.name), custodian.encrypted), {
     signal,
   });
@@ -85,8 +87,9 @@ async function drill(
   } finally {
     piece.wipe();
   }
+  const signer = promptingSshKeygen(context, sshKeygen, { owner: custodian.name, object: 'the drill' });
   const file =
-    key && (await recordDrill(folder, signed, custodian, (request) => sshKeygen.sign({ ...request, key, signal })));
+    key && (await recordDrill(folder, signed, custodian, (request) => signer.sign({ ...request, key, signal })));
   const { wallet, node, epoch } = signed.manifest.header;
   context.output.result({ wallet, node, epoch, custodian: custodian.name, file: file ?? null }, () => [
     `${custodian.name} can read their piece of the backup of ${node}, epoch ${epoch}`,
