@@ -45,6 +45,8 @@ export interface IssuedShare {
   readonly single: boolean;
   /** x-coordinates that other custodians have proved, and whose they are. */
   readonly taken: ReadonlyMap<string, string>;
+  /** Every custodian has an SSH key, so that the ceremony can be resumed with `--remote`. */
+  readonly canGoRemote?: boolean;
 }
 
 /** A script's command that restarts a peer in place of an operator. A rehearsal never runs it. */

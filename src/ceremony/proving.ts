@@ -20,13 +20,18 @@ function notOwn(name: string, other: string): QuorateError {
  * Has one custodian decrypt their share, and records its fingerprint.
  * @throws QuorateError `share-owner` for a share that somebody else has proved: the wrong file was decrypted.
  */
-async function proveShare(run: Run, { name, file, single, taken, generation }: ToProve): Promise<void> {
+async function proveShare(
+  run: Run,
+  { name, file, single, taken, generation }: ToProve,
+  canGoRemote: boolean,
+): Promise<void> {
   const proof = await run.people.prove({
     holder: name,
     file: join(run.folder, file),
     ciphertext: await readBounded(join(run.folder, file)),
     single,
     taken,
+    canGoRemote,
   });
   const other = taken.get(proof.x);
   if (other !== undefined) {
@@ -53,7 +58,8 @@ export async function proveShares(
   const taken = (): ReadonlyMap<string, string> => new Map([...proofs()].map(([who, { x }]) => [x, who]));
   const left = issued.filter(({ name }) => !proofs().has(name));
   if (run.remote === undefined) {
-    for (const one of left) await proveShare(run, { ...one, taken: taken() });
+    const canGoRemote = issued.every(({ ssh }) => ssh !== undefined);
+    for (const one of left) await proveShare(run, { ...one, taken: taken() }, canGoRemote);
     return;
   }
   const messages = await Promise.all(

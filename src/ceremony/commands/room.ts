@@ -1,13 +1,14 @@
-import { basename } from 'node:path';
 import { defined } from '../../core/defined.ts';
-import type { GivenShare, IssuedShare, People, ShareProof, ShareRequest } from '../people.ts';
+import type { GivenShare, People, ShareRequest } from '../people.ts';
 import type { Roster } from '../roster/schema.ts';
 import type { Context } from '../../cli/context.ts';
-import { QuorateError } from '../../core/errors.ts';
+import { type KeyUse, retryAfterSlip, showSlip } from '../../cli/terminal/key-prompts.ts';
+import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { Programs } from '../../core/programs/programs.ts';
 import { Secret } from '../../core/secret.ts';
 import { shownPath, wrapLines } from '../../core/layout.ts';
 import { headLine, progressTable } from './progress-table.ts';
+import { createRoomProofs } from './room-proof.ts';
 import { quietTerminal, readNamedFile, readShareSource, type ShareSource } from './share-sources.ts';
 
 interface RoomOptions {
@@ -20,11 +21,7 @@ interface RoomOptions {
   readonly reset?: boolean;
 }
 
-/** What asking again does not put right. */
-const FINAL = new Set<string>(['cancelled', 'bug', 'deadline-passed']);
 const DONE = { answers: ['yes', 'ok', 'done'] };
-/** As `custodian decrypt --proof` prints it. */
-const PROOF_START = '{"proof":"share",';
 const STOP = Symbol('stop');
 /** Not `undefined`, which the list would take for the choice to start on. */
 const ELSE = Symbol('somebody else');
@@ -33,12 +30,19 @@ const ELSE = Symbol('somebody else');
 export function createRoom(context: Context, programs: Programs, options: RoomOptions = {}): People {
   const { prompts, output, signal } = context;
   const sources = [...(options.sources ?? [])];
-  const gpg = quietTerminal(context, programs.gpg);
+  prompts.quiet(true);
+  const gpgFor = (use: KeyUse): Programs['gpg'] => cancelAsSlip(context, quietTerminal(context, programs.gpg, use));
   const gpgOptions = (who: string | undefined): { home?: string; signal: AbortSignal } => {
     const home = who === undefined ? undefined : options.homes?.get(who);
     return home === undefined ? { signal } : { home, signal };
   };
 
+  const proofs = createRoomProofs(
+    context,
+    ({ ciphertext, holder }) => open(ciphertext, { owner: holder, object: 'the new share' }, holder),
+    // A rehearsal's cluster is gone once the rehearsal stops.
+    { isResumable: options.homes === undefined, isEncrypted: (message) => programs.gpg.isMessage(message) },
+  );
   let headed = false;
 
   async function askShare(request: ShareRequest): Promise<GivenShare | null> {
@@ -69,7 +73,10 @@ export function createRoom(context: Context, programs: Programs, options: RoomOp
               expects,
               initial: shownPath(context.cwd, issued),
             });
-      if (file !== '') return { ...named, text: await readNamedFile(context, gpg, file, gpgOptions(who)) };
+      if (file !== '') {
+        const gpg = gpgFor({ owner: who, object: `the ${which}` });
+        return { ...named, text: await readNamedFile(context, gpg, file, gpgOptions(who)) };
+      }
       if (who === undefined && (await prompts.confirm('Stop here? The ceremony can be resumed'))) return null;
     }
   }
@@ -80,6 +87,7 @@ export function createRoom(context: Context, programs: Programs, options: RoomOp
       options.roster?.shares.map(({ holder }) => holder) ?? [...(options.homes?.keys() ?? [])];
     const left = holders.filter((holder) => !request.present.includes(holder));
     if (left.length === 0) return undefined;
+    proofs.adviseAbsent(left);
     const chosen = await prompts.choose<string | typeof ELSE | typeof STOP>(`${number}: who gives it?`, [
       ...left.map((holder) => ({ name: holder, value: holder })),
       { name: '(somebody else)', value: ELSE },
@@ -88,29 +96,9 @@ export function createRoom(context: Context, programs: Programs, options: RoomOp
     return chosen === ELSE ? undefined : chosen;
   }
 
-  async function proveHere({ holder, ciphertext, single }: IssuedShare): Promise<ShareProof> {
-    const { fingerprintShare, parseShare } = await import('../share.ts');
-    const text = await open(ciphertext, holder);
-    try {
-      const share = parseShare(text, { single });
-      try {
-        return { x: share.x, ...fingerprintShare(share), how: 'decrypted with gpg at the ceremony' };
-      } finally {
-        share.bytes.wipe();
-      }
-    } finally {
-      text.wipe();
-    }
-  }
-
-  async function proveElsewhere(issued: IssuedShare): Promise<ShareProof> {
-    output.say(`  There: quorate custodian decrypt ${basename(issued.file)} --proof`);
-    return readProof(issued, await prompts.text('The line that it printed:', { expects: { start: PROOF_START } }));
-  }
-
-  /** A lab's init issues in clear; everything else is for gpg. */
-  async function open(message: Uint8Array, who?: string): Promise<Secret> {
-    return gpg.isMessage(message) ? gpg.decrypt(message, gpgOptions(who)) : new Secret(message);
+  /** A lab's init issues in plaintext; everything else is for gpg. */
+  async function open(message: Uint8Array, use: KeyUse, who?: string): Promise<Secret> {
+    return programs.gpg.isMessage(message) ? gpgFor(use).decrypt(message, gpgOptions(who)) : new Secret(message);
   }
 
   return {
@@ -122,51 +110,31 @@ export function createRoom(context: Context, programs: Programs, options: RoomOp
 
     async nextShare(request) {
       const source = sources.shift();
-      if (source !== undefined) return { text: await readShareSource(context, gpg, source, gpgOptions(undefined)) };
-      return prompts.interactive ? askShare(request) : null;
+      if (source === undefined) return prompts.interactive ? askShare(request) : null;
+      const object = source.kind === 'file' ? source.path : 'the share';
+      const gpg = gpgFor({ owner: 'the custodian', object });
+      return { text: await readShareSource(context, gpg, source, gpgOptions(undefined)) };
     },
 
     refused(error) {
       // At a terminal the custodian tries again; an unattended run must not go on as if nothing were wrong.
       if (!prompts.interactive) return Promise.reject(error);
-      for (const line of wrapLines(error.message, 80, '  ')) output.say(output.paint.bad(line));
-      for (const line of wrapLines(error.hint ?? '', 80, '  ')) output.say(output.paint.dim(line));
+      showSlip(context, error);
       return Promise.resolve();
     },
 
-    async prove(issued) {
-      if (!gpg.isMessage(issued.ciphertext)) return { ...(await proveHere(issued)), how: 'read in clear' };
-      for (;;) {
-        output.say();
-        output.say(`${issued.holder}   ${shownPath(context.cwd, issued.file)}`);
-        const way = await prompts.choose<'here' | 'proof'>(
-          `${issued.holder}, how do you prove that you can read your share?`,
-          [
-            { name: 'here, with gpg', value: 'here' },
-            { name: 'on my own machine', value: 'proof' },
-          ],
-        );
-        try {
-          const proof = way === 'here' ? await proveHere(issued) : await proveElsewhere(issued);
-          const other = issued.taken.get(proof.x);
-          if (other === undefined) return proof;
-          throw new QuorateError('share-owner', `that is ${other}'s share, which is proved already`);
-        } catch (error) {
-          if (!(error instanceof QuorateError) || FINAL.has(error.code)) throw error;
-          await this.refused(error);
-        }
-      }
-    },
+    prove: (issued) => proofs.prove(issued),
 
     async decrypt(what, message) {
       output.say(`  Reading ${what}`);
-      return open(message);
+      const isSlip = ({ code }: QuorateError): boolean => code === 'share-undecryptable';
+      return retryAfterSlip(context, isSlip, () => open(message, { owner: 'the administrator', object: what }));
     },
 
     async newPassword(question) {
       for (;;) {
         const first = await prompts.secret(question);
-        const second = await prompts.secret('Once more');
+        const second = await prompts.secret(`${question}, again`);
         try {
           if (first.length >= 12 && first.equals(second)) return first.clone();
           output.say(first.length < 12 ? '  At least 12 characters.' : '  The two are not the same.');
@@ -215,11 +183,17 @@ export function createRoom(context: Context, programs: Programs, options: RoomOp
   };
 }
 
+/** Cancel in pinentry's dialog returns to the question; only Ctrl-C stops the ceremony. */
+function cancelAsSlip({ prompts, signal }: Context, gpg: Programs['gpg']): Programs['gpg'] {
+  return {
+    ...gpg,
+    decrypt: (message, options) =>
+      gpg.decrypt(message, options).catch((error: unknown) => {
+        if (!prompts.interactive || signal.aborted || !isQuorateError(error, 'cancelled')) throw error;
+        throw new QuorateError('share-undecryptable', error.message, { hint: 'Try again, or press Ctrl-C to stop.' });
+      }),
+  };
+}
+
 /** The record takes no longer lines. */
 const fitsRecord = (text: string): true | string => text.length <= 400 || 'Say it in 400 characters.';
-
-async function readProof(issued: IssuedShare, text: string): Promise<ShareProof> {
-  const { parseProof } = await import('../proof.ts');
-  const proof = parseProof(text, issued);
-  return { x: proof.x, salt: proof.salt, sha256: proof.sha256, how: 'proof from the own machine of the custodian' };
-}

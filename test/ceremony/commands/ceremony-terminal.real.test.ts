@@ -70,9 +70,9 @@ function expectTidy(terminal: TestTerminal): void {
   expect(terminal.screen()).not.toContain(folder);
 }
 
-/** Cleo decrypts at home, and brings the line that was printed there; before that, a line that is none. */
+/** Cleo decrypts at home, and brings the line that was printed there; before that, she goes back once and mistypes once. */
 async function proveElsewhere(terminal: TestTerminal): Promise<void> {
-  for (const line of ['not a proof', undefined]) {
+  for (const line of ['', 'not a proof', undefined]) {
     await terminal.waitFor(asks('Cleo, how do you prove'));
     terminal.press('down', 'enter');
     await terminal.waitFor(asks('The line that it printed'));
@@ -117,14 +117,17 @@ it('checks and runs an init at a terminal, all by keyboard', async () => {
   }
   await terminal.waitFor(asks('.*assword'));
   terminal.enter(PASSWORD);
-  await terminal.waitFor(asks('Once more'));
+  await terminal.waitFor(asks('New password of the ceremony login erin, again'));
   terminal.enter(PASSWORD);
   // The login is tried out twice, with the password that was chosen.
   const ended = await terminal.exit;
   expect(ended.code, terminal.screen()).toBe(0);
   expect(await standings({ cluster })).toEqual([OPEN]);
   expectTidy(terminal);
-  expect(terminal.screen()).toContain('  auth:\n    method: userpass\n    mount: userpass\n    username: erin\n');
+  expect(terminal.screen()).toContain(
+    '\n    auth:\n      method: userpass\n      mount: userpass\n      username: erin\n',
+  );
+  expect(terminal.screen()).toMatch(/To decrypt the new share, gpg may ask .* of Bo's\s+OpenPGP\s+key/);
   // The prompts break lines themselves: what a person chose stands on one.
   expect(terminal.screen()).toMatch(/^✔ Alice, how do you prove that you can read your share\? here, with gpg$/m);
   expect(terminal.screen()).toMatch(/^✔ File with the share records\/[^ ]+\/issued\/alice\.pgp$/m);

@@ -8,6 +8,7 @@ import { ROSTER_FILE } from '../../roster/keep.ts';
 import type { Context } from '../../../cli/context.ts';
 import { readText } from '../../../core/files/files.ts';
 import { shownPath } from '../../../core/layout.ts';
+import type { Snippet } from './auth-snippet.ts';
 import { rosterFile } from './place.ts';
 import type { ConnectedCluster } from '../../../cli/connect-cluster.ts';
 
@@ -17,6 +18,8 @@ export interface AfterInit {
   readonly roster?: string;
   /** How to log in from now on. Its files are relative to quorate.yaml. */
   readonly auth?: AuthSettings;
+  /** The same login, ready to paste into the user's quorate.yaml. */
+  readonly snippet?: Snippet;
 }
 
 /**
@@ -44,10 +47,23 @@ export async function afterInit(
   const login = (script as InitScript)['ceremony-login'];
   if (login === undefined) return free ? { roster: place } : {};
   const { remainingLogin } = await import('../../kinds/init/login.ts');
-  const home = (await context.config())?.folder ?? context.cwd;
+  const config = await context.config();
+  const home = config?.folder ?? context.cwd;
   const secretIdFile = login.method === 'approle' ? resolve(scriptFolder, login['secret-id-file']) : '';
   const auth = await remainingLogin(login, folder, relative(home, secretIdFile));
-  return { auth, ...(free ? { roster: place } : {}) };
+  const { buildAuthSnippet, buildConfigSnippet } = await import('./auth-snippet.ts');
+  // An existing quorate.yaml describes other clusters, and must not be overwritten.
+  const newFile = config === undefined ? 'quorate.yaml' : `${join(home, 'server.yaml')}, for --config`;
+  const snippet =
+    config?.clusters[cluster.name] === undefined
+      ? buildConfigSnippet(
+          newFile,
+          cluster.name,
+          cluster.peers.map(({ address }) => address),
+          auth,
+        )
+      : buildAuthSnippet(shownPath(context.cwd, config.file), config.text, cluster.name, auth);
+  return { auth, snippet, ...(free ? { roster: place } : {}) };
 }
 
 /** Whether a roster has the shares of another one, in an earlier generation at least. */

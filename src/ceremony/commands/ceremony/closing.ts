@@ -2,26 +2,46 @@ import type { Context } from '../../../cli/context.ts';
 import type { CeremonyOutcome } from '../../engine.ts';
 import type { IssuedSet } from '../../record/issued-sets.ts';
 import { digestWords } from '../../record/words.ts';
+import { isQuorateError } from '../../../core/errors.ts';
 import { shownPath, wrapLines } from '../../../core/layout.ts';
 import { type AfterInit, afterInit } from './after-init.ts';
+import type { Snippet } from './auth-snippet.ts';
 import { conduct, type ConductOptions } from './conduct.ts';
 
-/** What YAML takes for text without quotes, wherever it may be read. */
-const PLAIN = /^[a-z./][\w./-]*$/i;
+/** Errors of a ceremony in which the custodians did not prove or give their shares. */
+const STOPPED_BY_PEOPLE = new Set<string>([
+  'ceremony-interrupted',
+  'cancelled',
+  'deadline-passed',
+  'not-ready',
+  'sealed',
+]);
 
 /** Runs or resumes a ceremony, and says what people do at its end. @throws as `conduct`. */
 export async function conductToEnd(context: Context, options: ConductOptions): Promise<undefined> {
-  const outcome = await conduct(context, options);
+  let folder = options.resume;
+  const onFolder = (made: string): void => {
+    folder = made;
+    options.onFolder?.(made);
+  };
+  const outcome = await conduct(context, { ...options, onFolder }).catch(async (error: unknown) => {
+    const isStopped = isQuorateError(error) && STOPPED_BY_PEOPLE.has(error.code);
+    if (isStopped && folder !== undefined && options.values.remote === undefined) {
+      await (await import('./remote-resume.ts')).offerRemoteResume(context, folder);
+    }
+    throw error;
+  });
   const { cluster, loaded, scriptFolder } = options;
   const after = await afterInit(context, cluster, loaded, { folder: outcome.folder, scriptFolder });
-  context.output.result({ ...outcome, ...after }, () => closingLines(outcome, after));
+  const { snippet: _, ...facts } = after;
+  context.output.result({ ...outcome, ...facts }, () => closingLines(outcome, after));
   return undefined;
 }
 
 /** Compare the head, sign, keep. */
 export function closingLines(
   { folder, head, signers, issued = [] }: CeremonyOutcome,
-  { roster, auth }: AfterInit = {},
+  { roster, snippet }: AfterInit = {},
 ): string[] {
   const place = shownPath(process.cwd(), folder);
   return [
@@ -34,7 +54,7 @@ export function closingLines(
     `  report  ${place}/report.html`,
     ...issued.map((one) => issuedLine(place, one)),
     ...(roster === undefined ? [] : [`  roster  ${shownPath(process.cwd(), roster)}   (review it, commit it)`]),
-    ...(auth === undefined ? [] : ['', 'To log in from now on, for this cluster in quorate.yaml:', ...authLines(auth)]),
+    ...(snippet === undefined ? [] : loginLines(snippet)),
     '',
     ...(signers.length === 0
       ? wrapLines(
@@ -56,11 +76,6 @@ function issuedLine(place: string, { folder, state }: IssuedSet): string {
   return `  shares  ${place}/${folder}/\n          (${what})`;
 }
 
-function authLines(auth: NonNullable<AfterInit['auth']>): string[] {
-  return [
-    '  auth:',
-    ...Object.entries(auth).map(([name, value = '']) => {
-      return `    ${name}: ${PLAIN.test(value) ? value : JSON.stringify(value)}`;
-    }),
-  ];
+function loginLines({ instruction, lines }: Snippet): string[] {
+  return ['', ...wrapLines(`To log in from now on, ${instruction}:`, 80, ''), '', ...lines];
 }

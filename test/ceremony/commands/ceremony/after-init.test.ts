@@ -1,21 +1,20 @@
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { authSchema } from '../../../../src/config/logins.ts';
+import { loadConfig } from '../../../../src/config/config.ts';
 import { ceremonyLogin } from '../../../../src/ceremony/kinds/init/login.ts';
 import type { LoadedScript } from '../../../../src/ceremony/load.ts';
 import { afterInit } from '../../../../src/ceremony/commands/ceremony/after-init.ts';
 import { closingLines } from '../../../../src/ceremony/commands/ceremony/closing.ts';
 import { renderRoster } from '../../../../src/ceremony/roster/roster.ts';
 import type { Context } from '../../../../src/cli/context.ts';
-import { parseDocument } from '../../../../src/core/documents/document.ts';
 import * as v from 'valibot';
 import { temporaryFolder } from '../../../support/cluster.ts';
 import type { ConnectedCluster } from '../../../../src/cli/connect-cluster.ts';
 import { rosterOf } from '../../../support/quorum-ceremony.ts';
 import { QuorumServers } from '../../../support/quorum-server.ts';
 
-it('tells how to log in after an init, as quorate.yaml takes it', async () => {
+it('prints a whole quorate.yaml after an init without one', async () => {
   const cwd = await temporaryFolder();
   const folder = join(cwd, 'records', 'one');
   await mkdir(folder, { recursive: true });
@@ -31,18 +30,19 @@ it('tells how to log in after an init, as quorate.yaml takes it', async () => {
   const context = { cwd, config: () => Promise.resolve(undefined) };
   const after = await afterInit(
     context as unknown as Context,
-    {} as ConnectedCluster,
+    { name: 'server', peers: [{ address: 'https://vault.example:8200' }] } as unknown as ConnectedCluster,
     loaded as unknown as LoadedScript,
     { folder, scriptFolder: join(cwd, 'ceremonies') },
   );
   const lines = closingLines({ folder, result: 'complete', head: 'ab'.repeat(32), signers: [] }, after);
-  const start = lines.indexOf('  auth:');
+  const start = lines.indexOf('clusters:');
   const text = lines.slice(start, lines.indexOf('', start)).join('\n');
-  expect(parseDocument(text, v.object({ auth: authSchema }), { file: 'quorate.yaml' }).auth).toEqual({
+  await writeFile(join(cwd, 'quorate.yaml'), text);
+  expect((await loadConfig(join(cwd, 'quorate.yaml'))).clusters['server']?.auth).toEqual({
     'method': 'approle',
     'mount': 'approle',
     'role-id': '12345678e10',
-    'secret-id-file': 'ceremonies/login.secret-id',
+    'secret-id-file': join(cwd, 'ceremonies/login.secret-id'),
   });
 });
 

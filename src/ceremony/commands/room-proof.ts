@@ -1,0 +1,118 @@
+import { basename } from 'node:path';
+import type { Context } from '../../cli/context.ts';
+import { showSlip } from '../../cli/terminal/key-prompts.ts';
+import { QuorateError } from '../../core/errors.ts';
+import { shownPath, wrapLines } from '../../core/layout.ts';
+import type { Secret } from '../../core/secret.ts';
+import { shellWord } from '../../hsm/commands/words.ts';
+import type { IssuedShare, ShareProof } from '../people.ts';
+
+/** Errors that asking again does not fix. */
+const FINAL = new Set<string>(['cancelled', 'bug', 'deadline-passed']);
+/** As `custodian decrypt --proof` prints it. */
+const PROOF_START = '{"proof":"share",';
+
+const NEXT_STEP = 'After the proofs, a threshold of custodians must give their new share at this terminal.';
+const REMOTE_ADVICE =
+  'If too few have their key here, choose "stop": the ceremony then continues with everyone on their own machine.';
+const NO_REMOTE_ADVICE =
+  'They need their key or card here, or the file from "quorate custodian decrypt FILE --output SHARE". ' +
+  'Giving it from their own machines would need an SSH key for every custodian in the script.';
+
+/** The proofs of custodians at the administrator's terminal. */
+export interface RoomProofs {
+  prove(issued: IssuedShare): Promise<ShareProof>;
+  /** Advises holders who proved their share elsewhere, when they are among those asked to give it here. */
+  adviseAbsent(holders: readonly string[]): void;
+}
+
+/** @param open decrypts an issued share, or returns one that a lab's init issued in plaintext. */
+export function createRoomProofs(
+  context: Context,
+  open: (issued: IssuedShare) => Promise<Secret>,
+  options: { readonly isResumable: boolean; readonly isEncrypted: (message: Uint8Array) => boolean },
+): RoomProofs {
+  const { prompts, output } = context;
+  const absent = new Set<string>();
+  let advice: string | undefined;
+  const explain = (text: string): void => {
+    for (const line of wrapLines(text, 80, '  ')) output.say(line);
+  };
+
+  async function proveHere(issued: IssuedShare, how: string): Promise<ShareProof> {
+    const { fingerprintShare, parseShare } = await import('../share.ts');
+    const text = await open(issued);
+    try {
+      const share = parseShare(text, { single: issued.single });
+      try {
+        return { x: share.x, ...fingerprintShare(share), how };
+      } finally {
+        share.bytes.wipe();
+      }
+    } finally {
+      text.wipe();
+    }
+  }
+
+  /** Returns undefined if the custodian goes back. */
+  async function proveElsewhere(issued: IssuedShare): Promise<ShareProof | undefined> {
+    explain(`Send ${issued.holder} the file above. On their own machine they run:`);
+    output.say(`    quorate custodian decrypt ${shellWord(basename(issued.file))} --proof`);
+    const line = await prompts.text('The line that it printed (empty: go back):', { expects: { start: PROOF_START } });
+    if (line === '') return undefined;
+    const { x, salt, sha256 } = (await import('../proof.ts')).parseProof(line, issued);
+    return { x, salt, sha256, how: "proof from the custodian's own machine" };
+  }
+
+  async function chooseWay(issued: IssuedShare): Promise<'here' | 'elsewhere'> {
+    const canGoRemote = options.isResumable && issued.canGoRemote === true;
+    if (advice === undefined) {
+      advice = canGoRemote ? REMOTE_ADVICE : NO_REMOTE_ADVICE;
+      output.say();
+      explain(`${NEXT_STEP} ${advice}`);
+    }
+    output.say();
+    output.say(`${issued.holder}   ${shownPath(context.cwd, issued.file)}`);
+    const way = await prompts.choose<'here' | 'elsewhere' | 'stop'>(
+      `${issued.holder}, how do you prove that you can read your share?`,
+      [
+        { name: 'here, with gpg', value: 'here' },
+        { name: 'on my own machine', value: 'elsewhere' },
+        ...(canGoRemote ? [{ name: '(stop, to continue with remote custodians)', value: 'stop' } as const] : []),
+      ],
+    );
+    if (way !== 'stop') return way;
+    throw new QuorateError('ceremony-interrupted', 'stopped, to continue with remote custodians', {
+      hint: 'Run the command with --remote that is shown above. The proofs so far are kept.',
+    });
+  }
+
+  return {
+    async prove(issued) {
+      if (!options.isEncrypted(issued.ciphertext)) return proveHere(issued, 'read in clear');
+      for (;;) {
+        const isHere = (await chooseWay(issued)) === 'here';
+        try {
+          const proof = await (isHere
+            ? proveHere(issued, 'decrypted with gpg at the ceremony')
+            : proveElsewhere(issued));
+          if (proof === undefined) continue;
+          const other = issued.taken.get(proof.x);
+          if (other !== undefined)
+            throw new QuorateError('share-owner', `that is ${other}'s share, which is proved already`);
+          if (!isHere) absent.add(issued.holder);
+          return proof;
+        } catch (error) {
+          if (!(error instanceof QuorateError) || FINAL.has(error.code)) throw error;
+          showSlip(context, error);
+        }
+      }
+    },
+    adviseAbsent(holders) {
+      const names = holders.filter((holder) => absent.has(holder));
+      if (names.length === 0) return;
+      explain(`${names.join(', ')} proved their share elsewhere. ${advice ?? ''}`);
+      absent.clear();
+    },
+  };
+}
