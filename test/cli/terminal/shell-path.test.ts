@@ -5,19 +5,19 @@ import { expandPath, findTypedPath } from '../../../src/cli/terminal/shell-path.
 import { temporaryFolder } from '../../support/cluster.ts';
 
 it.each([
-  ['~', '/home/al'],
-  ['~/a.pgp ', '/home/al/a.pgp'],
+  ['~', '/users-folder'],
+  ['~/a.pgp ', '/users-folder/a.pgp'],
   ['a/~/b', 'a/~/b'],
-  ['$HOME/a', '/home/al/a'],
-  ['"${HOME}/My Files/a"', '/home/al/My Files/a'],
+  ['$HOME/a', '/users-folder/a'],
+  ['"${HOME}/My Files/a"', '/users-folder/My Files/a'],
   ["'/My $HOME/a' ", '/My $HOME/a'],
   [String.raw`/My\ Files/a\ \(1\).pgp `, '/My Files/a (1).pgp'],
   [String.raw`'/O'\''Neill'`, "/O'Neill"],
   [String.raw`"a\"b\$HOME\c"`, String.raw`a"b$HOME\c`],
-  ["~/'My Files'/a", '/home/al/My Files/a'],
+  ["~/'My Files'/a", '/users-folder/My Files/a'],
   ['$UNSET/$(id)', '$UNSET/$(id)'],
 ])('expands %s to %s', (typed, path) => {
-  expect(expandPath(typed, { HOME: '/home/al' })).toBe(path);
+  expect(expandPath(typed, { HOME: '/users-folder' })).toBe(path);
 });
 
 it('finds a file by its literal name first, and keeps a share number', async () => {

@@ -8,7 +8,7 @@ import { ROSTER_FILE } from '../../roster/keep.ts';
 import type { Context } from '../../../cli/context.ts';
 import { readText } from '../../../core/files/files.ts';
 import { shownPath } from '../../../core/layout.ts';
-import type { Snippet } from './auth-snippet.ts';
+import type { Snippet } from '../../../core/documents/snippet.ts';
 import { rosterFile } from './place.ts';
 import type { ConnectedCluster } from '../../../cli/connect-cluster.ts';
 

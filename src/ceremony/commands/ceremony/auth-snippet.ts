@@ -1,44 +1,10 @@
-import { isMap, isNode, isScalar, type Pair, parseDocument, type YAMLMap } from 'yaml';
 import type { AuthSettings } from '../../../config/logins.ts';
 import { renderYaml } from '../../../core/documents/document.ts';
-import { QuorateError } from '../../../core/errors.ts';
+import { buildSnippet, type Snippet } from '../../../core/documents/snippet.ts';
 
-/** Lines for quorate.yaml that work when they are pasted unchanged, and the instruction that says where. */
-export interface Snippet {
-  readonly instruction: string;
-  readonly lines: readonly string[];
-}
-
-/** The snippet that gives `cluster` this login, in the indentation and style of the file's `text`. */
+/** The snippet that gives `cluster` this login in an existing quorate.yaml. */
 export function buildAuthSnippet(file: string, text: string, cluster: string, auth: AuthSettings): Snippet {
-  const entry = parseDocument(text).getIn(['clusters', cluster], true);
-  if (!isMap(entry)) throw new QuorateError('bug', `${file} has no cluster ${cluster}`);
-  const lineAt = (offset: number): number => text.slice(0, offset).split('\n').length;
-  const lineStart = (offset: number): number => text.lastIndexOf('\n', offset - 1) + 1;
-  const replace = (start: number, end: number, lines: readonly string[]): Snippet => {
-    const [first, last] = [lineAt(start), lineAt(end)];
-    return {
-      instruction: `replace ${first === last ? `line ${first}` : `lines ${first} to ${last}`} of ${file} with`,
-      lines,
-    };
-  };
-  const existing = findRange(entry, 'auth', text);
-  const [start] = rangeOf(entry.items[0]?.key);
-
-  if (entry.flow === true) {
-    const members = Object.entries(auth).map(([name, value]) => `${name}: ${JSON.stringify(value)}`);
-    const [from, to] = existing ?? [start, start];
-    const [rest = ''] = text.slice(to).split(/\r?\n/);
-    const login = `auth: { ${members.join(', ')} }${existing === undefined ? ', ' : ''}`;
-    return replace(from, to, [`${text.slice(lineStart(from), from)}${login}${rest}`]);
-  }
-  const indent = ' '.repeat(start - lineStart(start));
-  const lines = renderYaml({ auth })
-    .trimEnd()
-    .split('\n')
-    .map((line) => `${indent}${line}`);
-  if (existing !== undefined) return replace(...existing, lines);
-  return { instruction: `paste this into ${file} after line ${lineAt(start) - 1}, under ${cluster}`, lines };
+  return buildSnippet(file, text, ['clusters', cluster], 'auth', auth);
 }
 
 /** A whole quorate.yaml for a server that only the environment names. The environment's CA still applies to it. */
@@ -53,18 +19,4 @@ export function buildConfigSnippet(
     .trimEnd()
     .split('\n');
   return { instruction: `save this as ${file}`, lines };
-}
-
-/** The offsets of an entry, from its key to the last character of its value. */
-function findRange({ items }: YAMLMap, name: string, text: string): readonly [number, number] | undefined {
-  const pair = items.find(({ key }: Pair) => isScalar(key) && key.value === name);
-  if (pair === undefined) return undefined;
-  // A block's own range includes the comments that follow it.
-  const last = isMap(pair.value) && pair.value.flow !== true ? pair.value.items.at(-1)?.value : pair.value;
-  return [rangeOf(pair.key)[0], text.slice(0, rangeOf(last)[1]).trimEnd().length];
-}
-
-function rangeOf(node: unknown): readonly [number, number, number] {
-  if (isNode(node) && node.range !== null && node.range !== undefined) return node.range;
-  throw new QuorateError('bug', 'a parsed YAML node has no position');
 }

@@ -5,7 +5,7 @@ import { digestWords } from '../../record/words.ts';
 import { isQuorateError } from '../../../core/errors.ts';
 import { shownPath, wrapLines } from '../../../core/layout.ts';
 import { type AfterInit, afterInit } from './after-init.ts';
-import type { Snippet } from './auth-snippet.ts';
+import type { Snippet } from '../../../core/documents/snippet.ts';
 import { conduct, type ConductOptions } from './conduct.ts';
 
 /** Errors of a ceremony in which the custodians did not prove or give their shares. */

@@ -15,6 +15,7 @@ export function capture(cwd: string): Captured {
   const context = {
     env: process.env,
     cwd,
+    prompts: { interactive: false },
     signal: new AbortController().signal,
     output: {
       format: 'table',
