@@ -4,6 +4,7 @@ import { expect } from 'vitest';
 import { parse } from 'yaml';
 import { renderYaml } from '../../src/core/documents/document.ts';
 import type { ThrowawayCluster } from '../../src/rehearsal/cluster.ts';
+import { PEER_FILES } from '../../src/rehearsal/layout.ts';
 import { temporaryFolder } from './cluster.ts';
 import { madeUpCustodians } from './custodians.ts';
 import { PROGRAM, quorate } from './quorate.ts';
@@ -71,7 +72,7 @@ export async function prepareCompany(cluster: ThrowawayCluster): Promise<Company
   ]);
   const template = await readFile(join(import.meta.dirname, '../../ceremonies/init.yaml'), 'utf8');
   const { 'first-writes': writes, ...defaults } = parse(template) as { 'first-writes': object[] };
-  const audit = { path: 'sys/audit/file', data: { type: 'file', options: { file_path: 'audit.log' } } };
+  const audit = { path: 'sys/audit/file', data: { type: 'file', options: { file_path: PEER_FILES.audit } } };
   const script = {
     ...defaults,
     'shares': 3,

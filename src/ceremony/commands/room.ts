@@ -31,7 +31,8 @@ export function createRoom(context: Context, programs: Programs, options: RoomOp
   const { prompts, output, signal } = context;
   const sources = [...(options.sources ?? [])];
   prompts.quiet(true);
-  const gpgFor = (use: KeyUse): Programs['gpg'] => cancelAsSlip(context, quietTerminal(context, programs.gpg, use));
+  const gpgFor = (use: KeyUse): Programs['gpg'] =>
+    cancelAsSlip(context, withCustodianKey(context, quietTerminal(context, programs.gpg, use)));
   const gpgOptions = (who: string | undefined): { home?: string; signal: AbortSignal } => {
     const home = who === undefined ? undefined : options.homes?.get(who);
     return home === undefined ? { signal } : { home, signal };
@@ -197,3 +198,19 @@ function cancelAsSlip({ prompts, signal }: Context, gpg: Programs['gpg']): Progr
 
 /** The record takes no longer lines. */
 const fitsRecord = (text: string): true | string => text.length <= 400 || 'Say it in 400 characters.';
+
+/** Decrypts with this machine's key from `custodian init` if the message is for it. The key is locked again at once. */
+function withCustodianKey(context: Context, gpg: Programs['gpg']): Programs['gpg'] {
+  return {
+    ...gpg,
+    async decrypt(message, options) {
+      if (options?.home !== undefined) return gpg.decrypt(message, options);
+      const keys = await (await import('./custodian/keys.ts')).openCustodianKeys(context);
+      try {
+        return await ((await keys.isRecipient(message)) ? keys.decrypt(message) : gpg.decrypt(message, options));
+      } finally {
+        keys.close();
+      }
+    },
+  };
+}

@@ -64,7 +64,14 @@ interface Gathered {
 export async function gather(run: Run, remote: RemoteCustodians, gathering: Gathering): Promise<Gathered> {
   const signers = gathering.signers ?? signersOf(gathering.set);
   const invitation = await createInvitation(run, remote, gathering, signers);
-  const receipts: Receipts = { held: await heldBefore(run, invitation), refused: [], turns: new Turns(invitation, signers.map(({ holder }) => holder)) };
+  const receipts: Receipts = {
+    held: await heldBefore(run, invitation),
+    refused: [],
+    turns: new Turns(
+      invitation,
+      signers.map(({ holder }) => holder),
+    ),
+  };
   await remote.invite(invitation, describeProgress('collecting', receipts));
   try {
     return await collectReceipts(run, remote, invitation, { ...gathering, signers }, receipts);

@@ -22,6 +22,9 @@ import { isOpenToAnybody } from '../../vault/unauthenticated.ts';
 const TICKETS =
   'custodians have tickets for this ceremony: the audit log names them. Who issues tickets could use them; the signed receipts are the proof';
 
+const NO_TICKETS =
+  'This invitation has no tickets. If the server wants a token, each custodian needs a login, or a ticket from quorate custodian ticket.';
+
 /** How often a set of shares has turned out wrong; a resumed ceremony counts the same. */
 export function roundOf(run: Run): number {
   return linesOf(run.events, 'share.refused').filter(({ reason }) => reason === 'shares-wrong').length;
@@ -123,11 +126,14 @@ async function provideTickets(
   try {
     remote.tickets = (await issueSessionTickets(run, active)) ?? remote.tickets;
     if (remote.tickets !== undefined) await recordTicketUse(run);
+    // A resumed ceremony has no preflight, and may have begun without remote custodians.
+    else if (linesOf(run.events, 'ceremony.resumed').length > 0) run.people.say(`  ${NO_TICKETS}`);
   } catch (error) {
     assertFault(error);
     if (error.code === 'cancelled' || error.code === 'record-invalid') throw error;
     // A ceremony without a login has no tickets to issue.
-    if (error.code !== 'token-missing') run.people.say(`  This invitation has no new tickets: ${error.message}`);
+    if (error.code !== 'token-missing')
+      run.people.say(`  This invitation has no new tickets: ${error.message}. ${error.hint ?? ''}`);
   }
 }
 

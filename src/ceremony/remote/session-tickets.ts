@@ -5,6 +5,7 @@ import type { Run } from '../kind.ts';
 import { withLogin } from '../leadership.ts';
 import { checksOf, openingOf, type RecordLine } from '../record/events.ts';
 import { renderOpenTicket } from './joining/ticket.ts';
+import { findTicketRoleProblem } from './preflight.ts';
 import { ticketKeys } from './ticket-keys.ts';
 import { TICKET_ROLE, TICKET_TTL_SECONDS } from './ticket-role.ts';
 import { plainName } from './tickets.ts';
@@ -27,10 +28,13 @@ export const needsReissue = ({ issuedAt }: SessionTickets): boolean => Date.now(
 /**
  * Issues a ticket to every custodian whose public key is found.
  * @returns undefined if the cluster has no ticket role that this login may use; the preflight has reported that.
+ * @throws QuorateError `denied` if the role or its policy is not as quorate writes it.
  */
 export async function issueSessionTickets(run: Run, active: Peer): Promise<SessionTickets | undefined> {
   return withLogin(run, active, async (session) => {
     if ((await session.request('GET', `auth/token/roles/${TICKET_ROLE}`)).status !== 200) return undefined;
+    const changed = await findTicketRoleProblem(session, run.signal);
+    if (changed !== undefined) throw new QuorateError('denied', changed.problem, { hint: changed.fix });
     const { id: ceremony } = openingOf(run.events);
     const issued: SessionTickets = { issuedAt: Date.now(), tickets: [] };
     for (const [holder, key] of await ticketKeys(run)) {

@@ -79,7 +79,10 @@ export class Exchange implements RemoteCustodians {
     row('words', invitationWords(invitation).join(' '), (line) => output.paint.strong(line));
     if (isFirst) {
       row('', 'they see the same words; compare them on the telephone');
-      row('receipts', `those that do not arrive by themselves: put them into ${folder}, or paste them here (not shown)`);
+      row(
+        'receipts',
+        `those that do not arrive by themselves: put them into ${folder}, or paste them here (not shown)`,
+      );
       row('', '"stop" when nobody else will hand one in');
     }
     output.say();

@@ -31,7 +31,12 @@ export const command = defineCommand({
   ],
   async run(context, values, [record = '']) {
     const example = 'quorate ceremony sign RECORD --key ~/.ssh/id_ed25519 --as "Dana Example"';
-    const signer = await chooseSigner(context, values, example);
+    const signer = await chooseSigner(
+      context,
+      values,
+      example,
+      values.disagree === undefined ? 'the record' : 'your disagreement',
+    );
     const { cwd, output, signal } = context;
     const place = await locateRecord(resolve(cwd, record));
     const { head, lines } = await readSoundRecord(place.record);

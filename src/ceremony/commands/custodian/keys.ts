@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { custodianHome } from '../../custodian/home.ts';
 import { type CustodianIdentity, loadIdentity } from '../../custodian/identity.ts';
+import { announceGpg } from '../../../cli/terminal/key-prompts.ts';
 import type { Context } from '../../../cli/context.ts';
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
 import { readBounded } from '../../../core/files/files.ts';
@@ -23,6 +24,8 @@ export interface CustodianKeys {
    * @throws QuorateError `key-unusable`, `terminal-needed`, `cancelled`, `program-missing` (age).
    */
   unlock(question?: string): Promise<void>;
+  /** Whether the message is encrypted to the identity. Asks nothing. */
+  isRecipient(message: Uint8Array): Promise<boolean>;
   /** Decrypts with the identity if the message is encrypted to it, else with gpg. The caller wipes the result. */
   decrypt(message: Uint8Array): Promise<Secret>;
   /** Creates an armoured SSH signature with the identity, as `ssh-keygen -Y sign` does. */
@@ -66,6 +69,8 @@ export async function openCustodianKeys(context: Context, options: KeyOptions = 
     unlocking = undefined;
   };
   context.atEnd(close);
+  const isRecipient = async (message: Uint8Array): Promise<boolean> =>
+    identity !== undefined && (await isForIdentity(message, identity));
 
   return {
     identity: identity && { name: identity.name, pgp: identity.pgp, ssh: identity.ssh },
@@ -74,10 +79,10 @@ export async function openCustodianKeys(context: Context, options: KeyOptions = 
     async unlock(question) {
       if (identity !== undefined) await unlockOnce(question);
     },
+    isRecipient,
     async decrypt(message) {
-      if (identity !== undefined && (await isForIdentity(message, identity))) {
-        return (await unlockOnce()).decrypt(message);
-      }
+      if (await isRecipient(message)) return (await unlockOnce()).decrypt(message);
+      if (options.quietsTerminal !== false) announceGpg(context, { object: 'your share or ticket' });
       const { gpg } = await context.programs();
       const gpgOptions = { home: options['gnupg-home'], signal: context.signal };
       return lendTerminal(context, options, () => gpg.decrypt(message, gpgOptions)).catch((error: unknown) => {

@@ -17,7 +17,7 @@ export const command = defineCommand({
   ],
   async run(context, values, [file = '']) {
     const example = 'quorate custodian sign ROSTER --key ~/.ssh/id_ed25519 --as "Alice Example"';
-    const { name, key, sshKeygen } = await chooseSigner(context, values, example);
+    const { name, key, sshKeygen } = await chooseSigner(context, values, example, 'the roster');
     const path = resolve(context.cwd, file);
     const { generation, cluster } = await loadRoster(path);
     const { signal } = context;

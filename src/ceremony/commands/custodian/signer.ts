@@ -1,6 +1,7 @@
 import { resolve } from 'node:path';
 import type { OptionValues } from '../../../cli/command.ts';
 import type { Context } from '../../../cli/context.ts';
+import { promptingSshKeygen } from '../../../cli/terminal/key-prompts.ts';
 import { QuorateError } from '../../../core/errors.ts';
 import type { SshSigner } from '../../../core/programs/ssh-keygen.ts';
 import { openCustodianKeys } from './keys.ts';
@@ -24,18 +25,21 @@ interface Signer {
 
 /**
  * Chooses the name and key that the options give, else those from `custodian init`. Asks nothing yet.
- * @param example a complete command line, for the hint. @throws QuorateError `usage`.
+ * @param example a complete command line, for the hint.
+ * @param object the document that is signed, for the prompt.
+ * @throws QuorateError `usage`.
  */
 export async function chooseSigner(
   context: Context,
   values: OptionValues<typeof signerOptions>,
   example: string,
+  object: string,
 ): Promise<Signer> {
   const { key, as } = values;
   const withFile = async (name: string, file: string): Promise<Signer> => ({
     name,
     key: resolve(context.cwd, file),
-    sshKeygen: (await context.programs()).sshKeygen,
+    sshKeygen: promptingSshKeygen(context, (await context.programs()).sshKeygen, { owner: name, object }),
   });
   if (key !== undefined && as !== undefined) return withFile(as, key);
   const keys = await openCustodianKeys(context, { ...values, quietsTerminal: false });

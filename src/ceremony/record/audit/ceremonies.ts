@@ -10,6 +10,7 @@ import { fits, isAfter, isNear, type RecordedCall, type RecordedCeremony, record
 
 /** A peer makes this request itself, without a token, so no record has it. */
 const PEER_JOIN = 'sys/storage/raft/bootstrap/answer';
+const SHARE_BACKUP = /^sys\/(?:rotate\/(?:root|recovery)\/backup|rekey\/(?:recovery-key-)?backup)$/;
 const JOINING_KINDS = new Set(['init', 'unseal', 'recover', 'restore-snapshot']);
 
 /**
@@ -73,6 +74,8 @@ export class RecordedCeremonies {
    * again, after `refresh`, some seconds later before you conclude that it is nobody's.
    */
   ceremonyOf(entry: AuditEntry): string | undefined {
+    const deleter = this.#backupDeleterOf(entry);
+    if (deleter !== undefined) return deleter;
     const call = loggedCall(entry);
     if (call === undefined) return this.#readerOf(entry);
     if (call.path === PEER_JOIN) {
@@ -84,6 +87,13 @@ export class RecordedCeremonies {
     if (named !== undefined) return call.opaque && isAfter(named, call) ? undefined : named.id;
     if (call.nonces.length > 0) return undefined;
     return this.all().find((one) => one.calls.some((recorded) => isOf(recorded, call, one.to)))?.id;
+  }
+
+  /** A rotation deletes the server's copy of the new shares, and reads it back. A read that succeeds is not explained. */
+  #backupDeleterOf({ request, error = '', time }: AuditEntry): string | undefined {
+    if (!SHARE_BACKUP.test(request.path) || (request.operation !== 'delete' && error === '')) return undefined;
+    const at = Date.parse(time);
+    return this.all().find((one) => one.backupDeletions.some((done) => isNear({ at }, done.after, done.at)))?.id;
   }
 
   /** Whose root token reads, or who takes a snapshot before a rotation. */

@@ -35,6 +35,8 @@ export interface RecordedCeremony {
   readonly calls: readonly RecordedCall[];
   /** When it downloaded a snapshot. */
   readonly snapshots: readonly Pick<RecordedCall, 'after' | 'at'>[];
+  /** When a rotation deleted the server's copy of its new shares. */
+  readonly backupDeletions: readonly Pick<RecordedCall, 'after' | 'at'>[];
   /** When it was about to start an operation, and no answer says that it did: the start may be in the logs. */
   readonly unanswered: readonly Pick<RecordedCall, 'after' | 'at'>[];
   /** What logs have in place of a nonce or accessor: the text itself, for devices that write raw entries, and its HMACs. */
@@ -78,6 +80,11 @@ export function recordedCeremony(lines: readonly RecordLine[]): RecordedCeremony
     calls,
     snapshots: lines.flatMap(({ event }, index) =>
       event === 'snapshot' ? [{ after: times[index - 1] ?? 0, at: times[index] ?? 0 }] : [],
+    ),
+    backupDeletions: lines.flatMap(({ event }, index) =>
+      event === 'destroyed' && lines.some((line) => line.event === 'share.issued')
+        ? [{ after: times[index - 1] ?? 0, at: times[index] ?? 0 }]
+        : [],
     ),
     unanswered: lines.flatMap((line, index) => {
       if (line.event !== 'operation.starting') return [];

@@ -1,3 +1,4 @@
+import { existsSync, statSync } from 'node:fs';
 import { copyFile, readdir, readFile, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
@@ -163,10 +164,14 @@ describe('custodians without gpg, at 80x24 terminals', () => {
 
   it('leave audit logs that match the record, and that raise no alert', async () => {
     const { desk, cluster } = company;
-    const logs = cluster.peers.map(({ auditFile }) => auditFile);
+    // A Vault standby writes no entries.
+    const logs = cluster.peers
+      .map(({ auditFile }) => auditFile)
+      .filter((file) => existsSync(file) && statSync(file).size > 0);
     const { folder } = await lastRecord(desk.cwd);
     const verify = ['ceremony', 'verify', folder, ...logs.flatMap((log) => ['--audit', log]), '--format', 'json'];
     const verified = await quorate(verify, desk);
+    expect(verified.stdout, verified.stderr).toContain('"calls"');
     const { audit } = JSON.parse(verified.stdout) as { audit: Record<'calls' | 'others', Record<string, string>[]> };
     expect(new Set(audit.calls.map(({ state }) => state))).toEqual(new Set(['found']));
     expect(audit.others.filter(({ ceremony }) => ceremony === undefined)).toEqual([]);
