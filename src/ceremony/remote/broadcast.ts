@@ -7,7 +7,7 @@ import type { Progress } from './custodians.ts';
 import { type Invitation, invitationDigest, renderInvitation } from './invitation.ts';
 import { farewellLine, isFarewell, Mailbox } from './mailbox.ts';
 import type { SessionKey } from './session-key.ts';
-import { writeSharedFile } from './shared-folder.ts';
+import { writeSharedFile } from './handover-folder.ts';
 import { renderStatus, statusFileName } from './status.ts';
 
 /** An open `join` polls the mailbox every second. */

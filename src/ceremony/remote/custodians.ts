@@ -1,8 +1,13 @@
 import type { Invitation } from './invitation.ts';
 import type { Receipt } from './receipt.ts';
 import type { SessionKey } from './session-key.ts';
-import type { SessionTickets } from './session-tickets.ts';
 import type { Status } from './status.ts';
+
+/** The tickets in the invitations, each encrypted to its holder. */
+export interface SessionTickets {
+  readonly issuedAt: number;
+  readonly tickets: { readonly holder: string; readonly ciphertext: string }[];
+}
 
 /** The state of the latest invitation, as the custodians are told it. */
 export type Progress = Pick<Status, 'state' | 'received' | 'turns' | 'refused'>;

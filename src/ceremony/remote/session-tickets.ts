@@ -4,6 +4,7 @@ import { refusal } from '../../vault/refusal.ts';
 import type { Run } from '../kind.ts';
 import { withLogin } from '../leadership.ts';
 import { checksOf, openingOf, type RecordLine } from '../record/events.ts';
+import type { SessionTickets } from './custodians.ts';
 import { renderOpenTicket } from './joining/ticket.ts';
 import { findTicketRoleProblem } from './preflight.ts';
 import { ticketKeys } from './ticket-keys.ts';
@@ -17,11 +18,6 @@ const TICKET_CHECK = 'ticket';
 /** Tickets are replaced an hour before they expire, so that none expires while an invitation is being answered. */
 const REISSUE_AFTER_MS = (TICKET_TTL_SECONDS - 3600) * 1000;
 const REVOKE_TIMEOUT_MS = 5000;
-
-export interface SessionTickets {
-  readonly issuedAt: number;
-  readonly tickets: { readonly holder: string; readonly ciphertext: string }[];
-}
 
 export const needsReissue = ({ issuedAt }: SessionTickets): boolean => Date.now() - issuedAt > REISSUE_AFTER_MS;
 

@@ -11,7 +11,7 @@ import {
 import { Inbox } from '../../../src/ceremony/remote/joining/inbox.ts';
 import { parseOpenTicket, renderOpenTicket } from '../../../src/ceremony/remote/joining/ticket.ts';
 import { createSessionKey, type SessionKey } from '../../../src/ceremony/remote/session-key.ts';
-import { writeSharedFile } from '../../../src/ceremony/remote/shared-folder.ts';
+import { writeSharedFile } from '../../../src/ceremony/remote/handover-folder.ts';
 import { renderStatus, type Status } from '../../../src/ceremony/remote/status.ts';
 import { turnRequestLine, Turns } from '../../../src/ceremony/remote/turns.ts';
 import { Secret } from '../../../src/core/secret.ts';

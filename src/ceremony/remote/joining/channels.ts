@@ -2,7 +2,7 @@ import { unlink } from 'node:fs/promises';
 import { basename } from 'node:path';
 import { assertFault } from '../../../core/errors.ts';
 import type { Mailbox } from '../mailbox.ts';
-import { listSharedFiles, readSharedFile, writeSharedFile } from '../shared-folder.ts';
+import { listSharedFiles, readSharedFile, writeSharedFile } from '../handover-folder.ts';
 import { parseStatus } from '../status.ts';
 import { Inbox, type SignedInvitation } from './inbox.ts';
 

@@ -7,7 +7,7 @@ import { hangingLines, shownPath, wrapLines } from '../../../../core/layout.ts';
 import { custodiansOf } from '../../../load.ts';
 import { type Invitation, invitationWords, sessionDigest } from '../../../remote/invitation.ts';
 import { findEntry, listNames } from '../../../remote/joining/consent.ts';
-import { listSharedFiles, readSharedFile } from '../../../remote/shared-folder.ts';
+import { listSharedFiles, readSharedFile } from '../../../remote/handover-folder.ts';
 import type { Roster } from '../../../roster/schema.ts';
 import { ceremonyFolder } from './participant.ts';
 import { showScript } from './screen.ts';
