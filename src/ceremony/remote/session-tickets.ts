@@ -6,7 +6,7 @@ import { withLogin } from '../leadership.ts';
 import { checksOf, openingOf, type RecordLine } from '../record/events.ts';
 import type { SessionTickets } from './custodians.ts';
 import { renderOpenTicket } from './joining/ticket.ts';
-import { findTicketRoleProblem } from './preflight.ts';
+import { findTicketRoleProblem } from './ticket-role-check.ts';
 import { ticketKeys } from './ticket-keys.ts';
 import { TICKET_ROLE, TICKET_TTL_SECONDS } from './ticket-role.ts';
 import { plainName } from './tickets.ts';

@@ -17,6 +17,8 @@ const FINAL = new Set<string>(['cancelled', 'deadline-passed', 'terminal-needed'
 export interface WantedShare {
   readonly roster: Roster;
   readonly otherRosters: readonly Roster[];
+  /** The names of the cluster to which the share would go, from the custodian's own configuration. */
+  readonly clusterNames: readonly string[];
   /** `the old shares`, as the invitation says. */
   readonly wanted: string;
 }
@@ -46,7 +48,9 @@ export class OwnShares {
     const { home, name, keys } = this.#participant;
     const entered = this.#entered.get(this.#fingerprint(request));
     if (entered !== undefined) return this.#admit(entered.clone(), request);
-    const stored = await findShare(home, request.roster, name);
+    const found = await findShare(home, request.roster, name);
+    // Rosters are public: the administrator of one cluster could list the custodian's share of another.
+    const stored = found !== undefined && request.clusterNames.includes(found.cluster) ? found : undefined;
     const source = this.#source;
     let attempt = (): Promise<Share> => this.#ask(request);
     if (stored !== undefined) {

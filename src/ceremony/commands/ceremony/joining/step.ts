@@ -6,6 +6,7 @@ import type { LoadedScript } from '../../../load.ts';
 import type { Invitation } from '../../../remote/invitation.ts';
 import { findEntry } from '../../../remote/joining/consent.ts';
 import { giveAgain, giveRemotely } from '../../../remote/joining/giving.ts';
+import { assertNewShare } from '../../../remote/joining/new-share.ts';
 import { ownMessage, proofOf, receiptOf, rosterFor } from '../../../remote/joining/joining.ts';
 import type { Journal } from '../../../remote/joining/journal.ts';
 import { lookAtTask } from '../../../remote/joining/looking.ts';
@@ -81,12 +82,15 @@ export async function answerInvitation(
   const serverState = before.kind === 'sending' ? [] : await lookAtTask(joining, surveys);
   await options.review?.(joining, serverState);
 
+  const { otherRosters = [] } = place;
+  const clusterNames = [place.cluster.name, place.roster?.cluster ?? place.cluster.name];
   let body: ReceiptBody;
-  if (message !== undefined) body = await proveShare(participant, joining, message.ciphertext, options);
+  if (message !== undefined)
+    body = await proveShare(participant, joining, message.ciphertext, { ...options, otherRosters });
   else if (roster === undefined) throw new QuorateError('bug', 'neither a share nor a proof is wanted');
   else {
     const { wanted } = invitation;
-    const share = await options.readShare({ roster, otherRosters: place.otherRosters ?? [], wanted });
+    const share = await options.readShare({ roster, otherRosters, clusterNames, wanted });
     try {
       if (before.kind === 'nothing' && invitation.task.give !== 'nothing') await options.waitForTurn?.();
       await journal.sending();
@@ -105,12 +109,18 @@ async function proveShare(
   { keys, home, name: holder }: Participant,
   joining: Joining,
   ciphertext: string,
-  { onNewShare }: StepOptions,
+  { onNewShare, otherRosters }: StepOptions & Pick<WantedShare, 'otherRosters'>,
 ): Promise<ReceiptBody> {
   const message = new Uint8Array(Buffer.from(ciphertext, 'base64'));
   const share = await openShare(message, { kind: 'keys', keys });
   let body: ReceiptBody;
   try {
+    await assertNewShare(
+      home,
+      share,
+      { cluster: joining.cluster.name, ceremony: joining.invitation.ceremony },
+      otherRosters,
+    );
     body = proofOf(joining, share, message, await giveRemotely(joining, share));
   } finally {
     share.bytes.wipe();

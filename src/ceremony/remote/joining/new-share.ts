@@ -1,0 +1,26 @@
+import { QuorateError } from '../../../core/errors.ts';
+import { readStore } from '../../custodian/share-store.ts';
+import { identifyShare } from '../../roster/roster.ts';
+import type { Roster } from '../../roster/schema.ts';
+import { hasFingerprint, type Share } from '../../share.ts';
+
+/**
+ * Refuses a "new" share that the custodian already holds. Records contain the encrypted shares, so an invitation could
+ * present the share of another cluster as a new one, and the next step would send it to this cluster's servers.
+ * @throws QuorateError `invitation-invalid`.
+ */
+export async function assertNewShare(
+  home: string,
+  share: Share,
+  { cluster, ceremony }: { readonly cluster: string; readonly ceremony: string },
+  otherRosters: readonly Roster[],
+): Promise<void> {
+  const { entries } = await readStore(home);
+  const stored = entries.filter((entry) => entry.cluster !== cluster || (entry.ceremony ?? ceremony) !== ceremony);
+  const known =
+    stored.find(({ fingerprints }) => fingerprints.some((fingerprint) => hasFingerprint(share, fingerprint))) ??
+    otherRosters.find((roster) => identifyShare(roster, share).kind !== 'unknown');
+  if (known === undefined) return;
+  const message = `the invitation presents your existing share of ${known.cluster} as a new one`;
+  throw new QuorateError('invitation-invalid', message, { hint: 'Nothing was sent. Tell the other custodians.' });
+}

@@ -1,0 +1,52 @@
+import { sameField } from '../../core/documents/difference.ts';
+import type { Session } from '../../vault/peer.ts';
+import { refusal } from '../../vault/refusal.ts';
+import { payloadOf } from '../../vault/responses.ts';
+import type { PolicyRule } from '../../vault/setup/resource.ts';
+import { LOCK_PLACE } from '../lock.ts';
+import { missingRules } from '../rights.ts';
+import { REMOTE_POLICY, TICKET_ROLE, ticketRoleWrites } from './ticket-role.ts';
+
+export const ADD_ROLE =
+  'To set up tickets, run `quorate adopt --remote-custodians yes` as an administrator, or the root token ceremony that ' +
+  '`quorate ceremony new remote-custodians` writes.';
+
+export interface TicketProblem {
+  readonly problem: string;
+  readonly fix: string;
+}
+
+/**
+ * Checks that the ticket role and its policy are as quorate writes them, and that the session's token may use them.
+ * @returns undefined if tickets can be issued.
+ * @throws QuorateError `denied`, `server-error`, or as a request does.
+ */
+export async function findTicketRoleProblem(login: Session, signal: AbortSignal): Promise<TicketProblem | undefined> {
+  const session = login.inNamespace('');
+  const { mount } = LOCK_PLACE;
+  const rules: readonly PolicyRule[] = [
+    [`auth/token/create/${TICKET_ROLE}`, 'update'],
+    [`auth/token/roles/${TICKET_ROLE}`, 'read'],
+    [`${mount}/data/remote/ceremony/invitation`, 'create', 'read', 'update'],
+    [`${mount}/metadata/remote/ceremony/receipts/`, 'list', 'read', 'delete'],
+  ];
+  const isAllowed = (await missingRules(session, rules, { reading: false, signal })).length === 0;
+  // The login's capabilities are checked instead of its policy, which may have any name.
+  for (const { path, data } of ticketRoleWrites(mount).filter((one) => one.path.endsWith(`/${TICKET_ROLE}`))) {
+    const reply = await session.request('GET', path, undefined, { signal });
+    if (reply.status === 404) return { problem: `the cluster has no ${path}`, fix: ADD_ROLE };
+    if (reply.status === 403 && !isAllowed) break;
+    if (reply.status !== 200) throw refusal(session.peer.name, `GET ${path}`, reply);
+    const different = listDifferences(data, payloadOf(reply)).join(', ');
+    if (different !== '') return { problem: `${path} differs from quorate's in ${different}`, fix: ADD_ROLE };
+  }
+  return isAllowed ? undefined : { problem: `the login lacks the policy ${REMOTE_POLICY}`, fix: ADD_ROLE };
+}
+
+function listDifferences(wanted: object, found: Readonly<Record<string, unknown>>): readonly string[] {
+  return Object.entries(wanted).flatMap(([key, value]) => {
+    // An empty list is read back as null.
+    const isSame = sameField(key, value, { ...found, [key]: found[key] ?? [] });
+    return isSame ? [] : [key];
+  });
+}
