@@ -17,8 +17,8 @@ export class Mailbox {
   readonly #peers: Peer[];
   readonly #login: Login;
   readonly #read = new Set<string>();
-  /** Whether the last request was denied, as it is with a revoked ticket. */
-  isDenied = false;
+  /** Why the last request failed, if it did. A revoked ticket is denied. */
+  failure: 'denied' | 'unavailable' | undefined;
 
   constructor(ceremony: string, peers: readonly Peer[], login: Login) {
     this.#ceremony = ceremony;
@@ -82,16 +82,17 @@ export class Mailbox {
 
   /** Any unsealed peer serves or forwards these requests. A peer that fails moves to the end of the list. */
   async #request(method: Method, path: string, body?: unknown): Promise<Reply | undefined> {
-    this.isDenied = false;
+    let isDenied = false;
     for (const peer of this.#peers.slice()) {
       const reply = await this.#requestAt(peer, method, path, body);
       if (reply !== undefined && (reply.status < 300 || reply.status === 404)) {
-        this.isDenied = false;
+        this.failure = undefined;
         return reply;
       }
-      this.isDenied ||= reply?.status === 403;
+      isDenied ||= reply?.status === 403;
       this.#peers.push(...this.#peers.splice(0, 1));
     }
+    this.failure = isDenied ? 'denied' : 'unavailable';
     return undefined;
   }
 

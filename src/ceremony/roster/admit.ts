@@ -104,7 +104,7 @@ function refuseForeign(share: Share, own: string | undefined, options: AdmitOpti
 }
 
 function unknownHint(roster: Roster, like: string | undefined): string {
-  return `${whatElse(roster, like)} ${NEWER_ROSTER} quorate unseal and root-token take such a share with --unlisted-share.`;
+  return `${whatElse(roster, like)} ${NEWER_ROSTER} quorate unseal and root-token take such a share with --unlisted-share, after a confirmation at the terminal (not from a pipe).`;
 }
 
 function whatElse(roster: Roster, like: string | undefined): string {

@@ -66,6 +66,7 @@ export function closingLines(
           ...wrapLines(`Everybody signs, under their own name (${signers.join(', ')}):`, 80, ''),
           `  quorate ceremony sign ${place} \\`,
           `    --key ~/.ssh/id_ed25519 --as ${JSON.stringify(signers[0])}`,
+          'With a key from quorate custodian init, leave out both options.',
         ]),
   ];
 }

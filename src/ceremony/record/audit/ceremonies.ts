@@ -2,7 +2,7 @@ import type { Dirent, Stats } from 'node:fs';
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isQuorateError } from '../../../core/errors.ts';
-import type { AuditEntry } from '../../../vault/audit/entry.ts';
+import { type AuditEntry, isRefused } from '../../../vault/audit/entry.ts';
 import { RECORD_FILE } from '../folder.ts';
 import { readRecord } from '../read.ts';
 import { type LoggedCall, loggedCall } from './logged.ts';
@@ -90,8 +90,9 @@ export class RecordedCeremonies {
   }
 
   /** A rotation deletes the server's copy of the new shares, and reads it back. A read that succeeds is not explained. */
-  #backupDeleterOf({ request, error = '', time }: AuditEntry): string | undefined {
-    if (!SHARE_BACKUP.test(request.path) || (request.operation !== 'delete' && error === '')) return undefined;
+  #backupDeleterOf(entry: AuditEntry): string | undefined {
+    const { request, time } = entry;
+    if (!SHARE_BACKUP.test(request.path) || (request.operation !== 'delete' && !isRefused(entry))) return undefined;
     const at = Date.parse(time);
     return this.all().find((one) => one.backupDeletions.some((done) => isNear({ at }, done.after, done.at)))?.id;
   }

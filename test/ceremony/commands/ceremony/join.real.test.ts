@@ -147,6 +147,8 @@ describe('custodians without gpg, at 80x24 terminals', () => {
       expect(prompts.length, screen).toBeLessThanOrEqual(4);
       expect(await readdir(join(cwd, 'Downloads'))).toEqual([basename(invitation)]);
       expect(await readdir(cwd)).toEqual(before[index]);
+      const saved = await readFile(join(cwd, '.local/share/quorate/custodian/prod-eu.roster.yaml'), 'utf8');
+      expect(saved).toBe(await readFile(join(office.cwd, 'roster.yaml'), 'utf8'));
       expect(screen).toContain('the same as your rotate.yaml');
       expect(screen).toContain('Your live share is now generation 2 of prod-eu');
     }

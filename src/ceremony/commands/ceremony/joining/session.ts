@@ -1,9 +1,9 @@
-import { resolve } from 'node:path';
+import { join, resolve } from 'node:path';
 import { findTypedPath } from '../../../../cli/terminal/shell-path.ts';
 import { assertFault, QuorateError } from '../../../../core/errors.ts';
-import { readText } from '../../../../core/files/files.ts';
+import { readText, replaceFile } from '../../../../core/files/files.ts';
 import { hangingLines, shownPath, wrapLines } from '../../../../core/layout.ts';
-import { findShare, markLive } from '../../../custodian/share-store.ts';
+import { findShare, markLive, type StoredShare } from '../../../custodian/share-store.ts';
 import type { Channels } from '../../../remote/joining/channels.ts';
 import { concerns } from '../../../remote/joining/consent.ts';
 import type { SignedInvitation } from '../../../remote/joining/inbox.ts';
@@ -11,6 +11,8 @@ import { VoidInvitation } from '../../../remote/joining/surroundings.ts';
 import { farewellLine, Mailbox } from '../../../remote/mailbox.ts';
 import { answerLines } from '../../../remote/receipt.ts';
 import { isFinal, type Status } from '../../../remote/status.ts';
+import { ROSTER_FILE } from '../../../roster/keep.ts';
+import { renderRoster } from '../../../roster/roster.ts';
 import type { Roster } from '../../../roster/schema.ts';
 import type { ShareSource } from '../../share-sources.ts';
 import { Consent } from './consent.ts';
@@ -21,8 +23,8 @@ import { answerInvitation, type JoinSetting } from './step.ts';
 
 const POLL_INTERVAL_MS = 1000;
 const RETRY_DELAY_MS = 3000;
-/** A standby may deny a new ticket until it has caught up. */
-const DENIED_NOTICE_AFTER_MS = 15_000;
+/** A standby may deny a new ticket until it has caught up, and an election takes seconds. */
+const FAILURE_NOTICE_AFTER_MS = 8000;
 /** The errors that pass: a laptop wakes up, the peers elect an active node, a ticket is bound to the next step. */
 const TRANSIENT = new Set<string>([
   'server-unreachable',
@@ -67,7 +69,7 @@ export class JoinSession {
   #current: Answer | undefined;
   /** The invitation whose ticket opens the mailbox. */
   #ticketOf: SignedInvitation | undefined;
-  #deniedSince: number | undefined;
+  #failingSince: number | undefined;
 
   constructor(setting: JoinSetting, first: SignedInvitation, { channels, ownRoster, source }: SessionOptions) {
     this.#setting = setting;
@@ -93,7 +95,7 @@ export class JoinSession {
         const invitation = inbox.latest(this.#first);
         if (inbox.isOpen(invitation)) await this.#advance(invitation);
         await this.#openMailbox(invitation, 'if needed');
-        this.#noticeDeniedTicket();
+        this.#reportMailboxFailure();
         if ((await this.#readInput()) === 'stop') return this.#leave();
       }
     } finally {
@@ -185,13 +187,21 @@ export class JoinSession {
     }
   }
 
-  #noticeDeniedTicket(): void {
-    if (this.#channels.mailbox?.isDenied !== true) this.#deniedSince = undefined;
-    else this.#deniedSince ??= Date.now();
-    if (Date.now() - (this.#deniedSince ?? Infinity) < DENIED_NOTICE_AFTER_MS) return;
-    this.#deniedSince = Infinity;
-    this.#say('Your ticket no longer works: the ceremony has ended or was stopped. Ask the administrator.');
-    this.#say('Paste a new invitation here, or type "stop" to leave.');
+  /** Without a shared folder the custodian would otherwise wait for an invitation that cannot arrive. */
+  #reportMailboxFailure(): void {
+    const failure = this.#channels.sharesFolder(this.#first) ? undefined : this.#channels.mailbox?.failure;
+    if (failure === undefined) this.#failingSince = undefined;
+    else this.#failingSince ??= Date.now();
+    if (Date.now() - (this.#failingSince ?? Infinity) < FAILURE_NOTICE_AFTER_MS) return;
+    this.#failingSince = Infinity;
+    this.#say(
+      failure === 'denied'
+        ? 'Your ticket no longer works: the ceremony has ended or was stopped.'
+        : 'The cluster is sealed or unreachable, so invitations cannot arrive by themselves.',
+    );
+    this.#say(
+      'Ask the administrator for the latest invitation, and paste it or the name of its file here. Type "stop" to leave.',
+    );
   }
 
   async #readInput(): Promise<'stop' | undefined> {
@@ -237,12 +247,24 @@ export class JoinSession {
     await this.#channels.removeUnreadFiles();
     const live = roster === undefined ? undefined : await findShare(home, roster, name);
     const advice =
-      live?.ceremony === ceremony
-        ? `Your live share is now generation ${live.generation} of ${live.cluster}. Back up ` +
-          `${shownPath(context.cwd, home)}, and fetch the new roster when it is reviewed.`
-        : 'Nothing more is needed from you.';
-    context.output.result({ ceremony, state }, () => ['', 'The ceremony is complete.', ...wrapLines(advice)]);
+      roster !== undefined && live?.ceremony === ceremony
+        ? await this.#describeNewShare(live, roster)
+        : ['Nothing more is needed from you.'];
+    context.output.result({ ceremony, state }, () => ['', 'The ceremony is complete.', ...advice]);
     return { kind: 'ended' };
+  }
+
+  /** The copy of the roster is for an emergency before the reviewed one arrives: the old roster refuses the new share. */
+  async #describeNewShare({ generation, cluster }: StoredShare, roster: Roster): Promise<readonly string[]> {
+    const { context, participant } = this.#setting;
+    const copy = join(participant.home, `${cluster.replaceAll('/', '+')}.${ROSTER_FILE}`);
+    await replaceFile(copy, renderRoster(roster));
+    return [
+      ...wrapLines(`Your live share is now generation ${generation} of ${cluster}. Back up this folder:`),
+      `  ${shownPath(context.cwd, participant.home)}`,
+      ...wrapLines('Fetch the new roster when it is reviewed. Until then, an emergency unseal needs this copy of it:'),
+      `  ${shownPath(context.cwd, copy)}`,
+    ];
   }
 
   #say(text: string): void {
