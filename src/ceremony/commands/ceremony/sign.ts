@@ -3,6 +3,7 @@ import { locateRecord } from '../../record/folder.ts';
 import { readSoundRecord } from '../../record/read.ts';
 import { signRecord } from '../../record/signatures.ts';
 import { digestWords } from '../../record/words.ts';
+import { QuorateError } from '../../../core/errors.ts';
 import { wrapLines } from '../../../core/layout.ts';
 import { defineCommand } from '../../../cli/command.ts';
 import { chooseSigner, signerOptions } from '../custodian/signer.ts';
@@ -29,8 +30,9 @@ export const command = defineCommand({
       text: 'put on record that you do not agree',
     },
   ],
-  async run(context, values, [record = '']) {
+  async run(context, values, [record]) {
     const example = 'quorate ceremony sign RECORD --key ~/.ssh/id_ed25519 --as "Dana Example"';
+    if (record === undefined) throw new QuorateError('usage', 'signing needs RECORD', { hint: example });
     const signer = await chooseSigner(
       context,
       values,

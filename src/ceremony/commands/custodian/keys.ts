@@ -68,7 +68,7 @@ export async function openCustodianKeys(context: Context, options: KeyOptions = 
     unlocked = undefined;
     unlocking = undefined;
   };
-  context.atEnd(close);
+  if (identity !== undefined) context.atEnd(close);
   const isRecipient = async (message: Uint8Array): Promise<boolean> =>
     identity !== undefined && (await isForIdentity(message, identity));
 

@@ -101,7 +101,8 @@ describe('custodians without gpg, at 80x24 terminals', () => {
     expect(await standings(company)).toEqual([OPEN, OPEN, OPEN]);
     expect(attended.map(countWordPrompts)).toEqual([1, 1, 1]);
     for (const { prompts, screen } of attended) {
-      expect(prompts.length, screen).toBeLessThanOrEqual(4);
+      // The words, the passphrase, and at most one question for each peer: they can join at different times.
+      expect(prompts.length, screen).toBeLessThanOrEqual(2 + company.cluster.peers.length);
       expect(screen).toContain('Your live share is now generation 1 of prod-eu');
     }
     ({ auth } = parse(/^ +auth:\n(?: +\S.*\n)+/m.exec(desk.screen())?.[0] ?? '') as { auth: typeof auth });
@@ -286,4 +287,16 @@ describe('an open join', () => {
     await expectExit(desk, 0);
     expect(await standings(company)).toEqual([OPEN, OPEN, OPEN]);
   });
+});
+
+it('decrypts the file of `unseal --share-file` with the custodian key, without gpg', async () => {
+  await reseal({ ...company, shares: [], threshold: 2, rootToken: '' });
+  const [alice] = company.laptops;
+  const store = '.local/share/quorate/custodian/shares/prod-eu';
+  const file = (await readdir(join(alice.cwd, store))).find((name) => /^generation-2-.*\.pgp$/.test(name)) ?? '';
+  const terminal = startOn(alice, 'unseal', '--share-file', join(store, file));
+  await terminal.waitFor(asks('Passphrase of'));
+  terminal.enter(alice.passphrase);
+  await terminal.waitFor(asks('Share 2 of 2'));
+  expect((await standings(company)).map((peer) => peer?.progress)).toEqual([1, 1, 1]);
 });
