@@ -1,8 +1,9 @@
 import { basename } from 'node:path';
+import { sayIndented } from '../../cli/terminal/say-indented.ts';
 import type { Context } from '../../cli/context.ts';
 import { showSlip } from '../../cli/terminal/key-prompts.ts';
 import { QuorateError } from '../../core/errors.ts';
-import { shownPath, wrapLines } from '../../core/layout.ts';
+import { shownPath } from '../../core/layout.ts';
 import type { Secret } from '../../core/secret.ts';
 import { shellWord } from '../../hsm/commands/words.ts';
 import type { IssuedShare, ShareProof } from '../people.ts';
@@ -36,7 +37,7 @@ export function createRoomProofs(
   const absent = new Set<string>();
   let advice: string | undefined;
   const explain = (text: string): void => {
-    for (const line of wrapLines(text, 80, '  ')) output.say(line);
+    sayIndented(output, text);
   };
 
   async function proveHere(issued: IssuedShare, how: string): Promise<ShareProof> {

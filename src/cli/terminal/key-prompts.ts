@@ -1,4 +1,5 @@
 import { existsSync } from 'node:fs';
+import { sayIndented } from './say-indented.ts';
 import { isQuorateError, type QuorateError } from '../../core/errors.ts';
 import { shownPath, wrapLines } from '../../core/layout.ts';
 import type { SshKeygen } from '../../core/programs/ssh-keygen.ts';
@@ -21,7 +22,7 @@ export interface KeyUse {
 const possessive = (owner: string | undefined): string => (owner === undefined ? 'your' : `${owner}'s`);
 
 function announce({ prompts, output }: Terminal, text: string): void {
-  if (prompts.interactive) for (const line of wrapLines(text, 80, '  ')) output.say(line);
+  if (prompts.interactive) sayIndented(output, text);
 }
 
 export function announceGpg(terminal: Terminal, { owner, object }: KeyUse): void {

@@ -66,11 +66,11 @@ export async function conduct(context: Context, options: ConductOptions): Promis
   // What is wrong with the options is said before anything is sent.
   const sources = shareSources(values);
   const wait = values['longest-wait'];
-  const patience = (wait === undefined ? cluster.policy['longest-wait-minutes'] : minutes(wait)) * 60_000;
-  context.prompts.patience(patience);
+  const longestWaitMs = (wait === undefined ? cluster.policy['longest-wait-minutes'] : minutes(wait)) * 60_000;
+  context.prompts.patience(longestWaitMs);
   const held = context.heldLogin(cluster);
   const local = await ceremonySetting(context, programs, { ...options, sources }, held);
-  const remote = await openExchange(context, programs, local, values, patience);
+  const remote = await openExchange(context, programs, local, values, longestWaitMs);
   const setting = { ...local, ...defined({ remote }) };
   let complete: CeremonyOutcome | undefined;
   const finish = async (outcome: CeremonyOutcome): Promise<CeremonyOutcome> => {
@@ -144,11 +144,16 @@ async function openExchange(
   programs: Programs,
   { cluster, login }: CeremonySetting,
   { remote }: ConductValues,
-  patience: number,
+  longestWaitMs: number,
 ): Promise<Exchange | undefined> {
   if (remote === undefined) return undefined;
   const exchange = await import('./exchange.ts');
-  return exchange.Exchange.open(context, programs, { folder: resolve(context.cwd, remote), patience, cluster, login });
+  return exchange.Exchange.open(context, programs, {
+    folder: resolve(context.cwd, remote),
+    longestWaitMs,
+    cluster,
+    login,
+  });
 }
 
 /** Revokes the login of a command, and says what could not be. */

@@ -25,7 +25,7 @@ const NO_MORE = new Set(['lost', 'stop']);
 interface ExchangeOptions extends Pick<CeremonySetting, 'cluster' | 'login'> {
   readonly folder: string;
   /** Milliseconds without a receipt after which `deadline-passed` is thrown; 0: for ever. */
-  readonly patience: number;
+  readonly longestWaitMs: number;
 }
 
 /**
@@ -92,12 +92,12 @@ export class Exchange implements RemoteCustodians {
   }
 
   async next(wait: number): Promise<string | undefined | null> {
-    const { patience } = this.#options;
+    const { longestWaitMs } = this.#options;
     const found = (await this.#nextFile()) ?? (await this.#nextInMailbox());
     const line = found ?? (await this.#context.prompts.pasted(wait));
     if (line !== undefined) this.#quietSince = Date.now();
     if (found !== undefined) return found;
-    if (patience > 0 && Date.now() - this.#quietSince > patience) {
+    if (longestWaitMs > 0 && Date.now() - this.#quietSince > longestWaitMs) {
       throw new QuorateError('deadline-passed', 'nobody has handed in a receipt for too long', {
         hint: 'Resume the ceremony when custodians are there. The limit: policy.longest-wait-minutes, or --longest-wait.',
       });

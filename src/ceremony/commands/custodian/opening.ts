@@ -1,19 +1,12 @@
 import { parseShare, type Share } from '../../share.ts';
 import { isQuorateError } from '../../../core/errors.ts';
 import type { OpenPgp } from '../../../core/openpgp/openpgp.ts';
-import type { Gpg } from '../../../core/programs/gpg.ts';
 import type { Secret } from '../../../core/secret.ts';
 import type { CustodianKeys } from './keys.ts';
 
-/** How a custodian decrypts: with their own keys, with gpg (its agent, its cards), or with a secret key in a file. */
+/** How a custodian decrypts: with their own keys (the custodian key, or gpg), or with a secret key in a file. */
 export type Opener =
   | { readonly kind: 'keys'; readonly keys: CustodianKeys }
-  | {
-      readonly kind: 'gpg';
-      readonly gpg: Gpg;
-      readonly home?: string | undefined;
-      readonly signal?: AbortSignal | undefined;
-    }
   | {
       readonly kind: 'file';
       readonly openpgp: OpenPgp;
@@ -26,12 +19,6 @@ export type Opener =
 /** Decrypts a message. The caller wipes the result. @throws QuorateError as `Gpg.decrypt`, `OpenPgp.decryptWithKeyFile`. */
 async function openMessage(message: Uint8Array, opener: Opener): Promise<Secret> {
   if (opener.kind === 'keys') return await opener.keys.decrypt(message);
-  if (opener.kind === 'gpg') {
-    return await opener.gpg.decrypt(message, {
-      home: opener.home,
-      signal: opener.signal,
-    });
-  }
   const { openpgp, passphrase: ask } = opener;
   return await opener.key.expose(async (key) => {
     if (!(await openpgp.isLocked(key))) return await openpgp.decryptWithKeyFile(message, key);

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { wrapLines } from '../../../../core/layout.ts';
+import { sayIndented } from '../../../../cli/terminal/say-indented.ts';
 import { findShare } from '../../../custodian/share-store.ts';
 import type { Channels } from '../../../remote/joining/channels.ts';
 import { describeUse, oldShareToTest, testsOldShare } from '../../../remote/joining/consent.ts';
@@ -87,6 +87,6 @@ export class Consent {
   }
 
   #say(text: string): void {
-    for (const line of wrapLines(text, 80, '  ')) this.#setting.context.output.say(line);
+    sayIndented(this.#setting.context.output, text);
   }
 }

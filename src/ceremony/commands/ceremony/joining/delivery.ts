@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { sayIndented } from '../../../../cli/terminal/say-indented.ts';
 import { QuorateError } from '../../../../core/errors.ts';
-import { shownPath, wrapLines } from '../../../../core/layout.ts';
+import { shownPath } from '../../../../core/layout.ts';
 import type { Channels } from '../../../remote/joining/channels.ts';
 import type { SignedInvitation } from '../../../remote/joining/inbox.ts';
 import { receiptLineDigest } from '../../../remote/receipt.ts';
@@ -101,6 +102,6 @@ export class Delivery {
   }
 
   #say(text: string): void {
-    for (const line of wrapLines(text, 80, '  ')) this.#setting.context.output.say(line);
+    sayIndented(this.#setting.context.output, text);
   }
 }

@@ -1,4 +1,5 @@
 import { join, resolve } from 'node:path';
+import { sayIndented } from '../../../../cli/terminal/say-indented.ts';
 import { findTypedPath } from '../../../../cli/terminal/shell-path.ts';
 import { assertFault, QuorateError } from '../../../../core/errors.ts';
 import { readText, replaceFile } from '../../../../core/files/files.ts';
@@ -268,6 +269,6 @@ export class JoinSession {
   }
 
   #say(text: string): void {
-    for (const line of wrapLines(text, 80, '  ')) this.#setting.context.output.say(line);
+    sayIndented(this.#setting.context.output, text);
   }
 }
