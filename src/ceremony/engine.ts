@@ -200,7 +200,7 @@ async function execute(
   const seen = begun.size === 0 ? await lookAndOffer(run, accepted, look) : findings;
   const failed = await recordFindings(recorder, seen, accepted);
   if (begun.size === 0 && failed.length > 0) throw preflightFailed(failed);
-  for (const { finding, notice } of seen) if (notice === true) run.people.say(finding);
+  for (const { message, severity } of seen) if (severity === 'note') run.people.say(message);
   for (const line of findingLines(failed)) run.people.say(line);
   for (const [index, step] of steps.entries()) {
     const number = (index + 1).toString();

@@ -1,7 +1,9 @@
 import { type ErrorCode, type Fault, QuorateError } from '../core/errors.ts';
 import { counted } from '../core/layout.ts';
-import { checksOf, type RecordLine } from './record/events.ts';
+import { checksOf, type RecordLine, type EventOf } from './record/events.ts';
 import type { Recorder } from './record/recorder.ts';
+import { type Finding as CheckFinding, isErrorFinding } from '../core/finding.ts';
+import { defined } from '../core/defined.ts';
 
 /** What was accepted so far, by the record of all sessions: resuming does not ask for it again. */
 export function acceptedIn(lines: readonly RecordLine[]): ReadonlyMap<string, string> {
@@ -21,22 +23,15 @@ export async function recordFindings(
   findings: readonly Finding[],
   accepted: ReadonlyMap<string, string>,
 ): Promise<readonly Finding[]> {
-  for (const { code, ok, finding, mend, notice: isNotice } of findings) {
-    if (isNotice === true) {
-      await recorder.append({ event: 'note', text: finding });
+  for (const finding of findings) {
+    if (finding.severity === 'note') {
+      await recorder.append({ event: 'note', text: finding.message });
       continue;
     }
-    const reason = ok ? undefined : accepted.get(code);
-    await recorder.append({
-      event: 'check',
-      code,
-      ok,
-      finding,
-      mend,
-      accepted: reason,
-    });
+    const reason = isErrorFinding(finding) ? accepted.get(finding.code) : undefined;
+    await recorder.append({ event: 'check', ...toCheckFields(finding), accepted: reason });
   }
-  return findings.filter(({ ok, code }) => !ok && !accepted.has(code));
+  return findings.filter(isErrorFinding).filter(({ code }) => !accepted.has(code));
 }
 
 /** The findings for people, where a ceremony that has begun goes on with them. */
@@ -48,8 +43,8 @@ export function findingLines(failed: readonly Finding[]): readonly string[] {
   ];
 }
 
-function inWords({ code, finding, mend }: Finding): string {
-  return `${code}: ${finding}${mend === undefined ? '' : `. ${mend}`}`;
+function inWords({ code, message, fix }: Finding): string {
+  return `${code}: ${message}${fix === undefined ? '' : `. ${fix}`}`;
 }
 
 /** Findings as the faults of an error, each with its mend. */
@@ -68,32 +63,33 @@ export function preflightFailed(unfit: readonly Finding[]): QuorateError {
   );
 }
 
-/** One thing that was looked at before anybody acts. A finding that is not `ok` stops the ceremony unless accepted. */
-export interface Finding {
-  readonly code: string;
-  readonly ok: boolean;
-  readonly finding: string;
-  readonly mend?: string;
-  /** It stops nothing and proves nothing: people must know it before they begin. */
-  readonly notice?: true;
-  /** A code that says more than `preflight-failed`, where it is what stops the ceremony; others follow from it. */
+/** The result of a check before a ceremony starts. An error stops the ceremony unless it is accepted. */
+export interface Finding extends CheckFinding {
+  readonly severity: 'ok' | 'note' | 'error';
+  /** The error code to stop with, in place of `preflight-failed`. */
   readonly error?: ErrorCode;
+}
+
+/** Converts a finding to the fields that records and the JSON output store. */
+export function toCheckFields(finding: Finding): Pick<EventOf<'check'>, 'code' | 'ok' | 'finding' | 'mend'> {
+  const { code, message, fix } = finding;
+  return { code, ok: !isErrorFinding(finding), finding: message, ...defined({ mend: fix }) };
 }
 
 /** As long as the record takes it. */
 const LONGEST = 390;
 
-export const passed = (code: string, finding: string): Finding => ({
+export const passed = (code: string, message: string): Finding => ({
   code,
-  ok: true,
-  finding: finding.slice(0, LONGEST),
+  severity: 'ok',
+  message: message.slice(0, LONGEST),
 });
 
-export const notice = (code: string, finding: string): Finding => ({ ...passed(code, finding), notice: true });
+export const notice = (code: string, message: string): Finding => ({ ...passed(code, message), severity: 'note' });
 
-export const failed = (code: string, finding: string, mend: string): Finding => ({
+export const failed = (code: string, message: string, fix: string): Finding => ({
   code,
-  ok: false,
-  finding: finding.slice(0, LONGEST),
-  mend,
+  severity: 'error',
+  message: message.slice(0, LONGEST),
+  fix,
 });

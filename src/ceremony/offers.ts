@@ -3,6 +3,7 @@ import { LOCK, offerTakeOver } from './lock-steps.ts';
 import { offerToCancel } from './rotation/sweep.ts';
 import { UNDER_WAY } from './rotation/under-way.ts';
 import type { Finding } from './findings.ts';
+import { isErrorFinding } from '../core/finding.ts';
 
 /**
  * Where nothing but the lock of another ceremony, or operations under way, stops this one, people are asked whether that
@@ -14,7 +15,7 @@ export async function lookAndOffer(
   look: () => Promise<readonly Finding[]>,
 ): Promise<readonly Finding[]> {
   let findings = await look();
-  const failed = (): readonly string[] => findings.flatMap(({ ok, code }) => (ok || accepted.has(code) ? [] : [code]));
+  const failed = (): readonly string[] => findings.filter(isErrorFinding).flatMap(({ code }) => (accepted.has(code) ? [] : [code]));
   if (cannotStart(findings, accepted)) return findings;
   if (failed().includes(LOCK)) {
     const why = await offerTakeOver(run);
@@ -27,5 +28,5 @@ export async function lookAndOffer(
 
 /** Whether a finding stops the ceremony, whatever is answered at the terminal. */
 export function cannotStart(findings: readonly Finding[], accepted: ReadonlyMap<string, string>): boolean {
-  return findings.some(({ ok, code }) => !ok && !accepted.has(code) && code !== LOCK && code !== UNDER_WAY);
+  return findings.filter(isErrorFinding).some(({ code }) => !accepted.has(code) && code !== LOCK && code !== UNDER_WAY);
 }

@@ -8,6 +8,7 @@ import { electedPeer, unsealedFollower } from './leadership.ts';
 import { lockFinding } from './lock.ts';
 import { underWayFindings } from './rotation/under-way.ts';
 import { assertFault } from '../core/errors.ts';
+import { isErrorFinding } from '../core/finding.ts';
 
 /** Findings that every kind shares, from one survey of the peers. */
 
@@ -21,9 +22,9 @@ export function reachable(surveys: readonly PeerSurvey[]): Finding[] {
   return lost.map((survey) => ({
     code: 'reachable',
     ...(nobodyProved ? { error: 'server-identity' as const } : {}),
-    ok: false,
-    finding: `${survey.peer.name} at ${survey.peer.address}: ${survey.fault?.message ?? 'no answer'}`,
-    mend: adviseOnUnreachable([survey], 'Start it, or correct its address, CA or pin in quorate.yaml.'),
+    severity: 'error',
+    message: `${survey.peer.name} at ${survey.peer.address}: ${survey.fault?.message ?? 'no answer'}`,
+    fix: adviseOnUnreachable([survey], 'Start it, or correct its address, CA or pin in quorate.yaml.'),
   }));
 }
 
@@ -52,7 +53,7 @@ export function sameVersion(surveys: readonly PeerSurvey[]): Finding[] {
   const hidden = surveys.filter(({ seal }) => seal?.version === '');
   if (hidden.length > 0) {
     const names = hidden.map(({ peer }) => peer.name).join(', ');
-    const compared = sameVersion(surveys.filter((one) => !hidden.includes(one))).filter(({ ok }) => !ok);
+    const compared = sameVersion(surveys.filter((one) => !hidden.includes(one))).filter(isErrorFinding);
     return [...compared, notice('version', `Not checked whether all peers run one version: it is hidden on ${names}.`)];
   }
   const list = [...versions].sort().join(', ');

@@ -4,9 +4,7 @@ import { join } from 'node:path';
 import type { AuthSettings } from '../config/logins.ts';
 import type { Config, Policy } from '../config/config.ts';
 import type { Unwritten } from './connect-cluster/unwritten.ts';
-import type { Databases } from '../database/drivers/database.ts';
 import type { OpenPgp } from '../core/openpgp/openpgp.ts';
-import type { OpenPkcs11 } from '../hsm/pkcs11/remote.ts';
 import type { Job, JobRequest } from '../core/programs/job.ts';
 import type { Programs } from '../core/programs/programs.ts';
 import type { TakeSignals } from './process-guard.ts';
@@ -104,10 +102,6 @@ export interface Context {
   programs(): Promise<Programs>;
   /** OpenPGP with keys in files, loaded at the first call. */
   openpgp(): Promise<OpenPgp>;
-  /** Opens a PKCS#11 library, through which an HSM is reached; closed at the end of the command, too. */
-  readonly openPkcs11: OpenPkcs11;
-  /** Logins to databases, for proofs; a driver is loaded at the first login. */
-  databases(): Promise<Databases>;
   /** Standard output, or another open descriptor, for a secret: never a terminal, but where somebody asked for that. */
   secretOutput(descriptor?: number, options?: { readonly terminal?: boolean }): Promise<SecretOutput>;
   /** Has something done when the command has ended, whatever has come of it. */
@@ -259,13 +253,6 @@ export async function createContext(
     },
     programs: async () => (await import('../core/programs/programs.ts')).loadPrograms(env),
     openpgp: async () => (await import('../core/openpgp/keys.ts')).openPgp,
-    openPkcs11: async (path, opening) => {
-      const { openRemote } = await import('../hsm/pkcs11/remote.ts');
-      const library = await openRemote(path, { env, signal, ...opening });
-      context.atEnd(library.close);
-      return library;
-    },
-    databases: async () => (await import('../database/drivers/open.ts')).databases,
     secretOutput: async (descriptor, options) =>
       (await import('./terminal/secret-output.ts')).createSecretOutput(descriptor, options),
     atEnd: (work) => {

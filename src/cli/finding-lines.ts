@@ -6,9 +6,15 @@ const INDENT = ' '.repeat(9);
 
 /** Findings as people read them: what is wrong first to catch the eye, then how to mend it. */
 export function findingLines(findings: readonly Finding[], paint: Paint): string[] {
-  const words = { ok: paint.good('ok     '), warning: paint.warn('warning'), fault: paint.bad('FAULT  ') };
-  return findings.flatMap(({ level, about, text, mend }) => {
-    const mended = mend === undefined ? [] : wrapLines(mend, 80, INDENT);
-    return [...hangingLines(`${words[level]}  `, `${about}: ${text}`), ...mended];
+  const words = {
+    ok: paint.good('ok     '),
+    note: paint.dim('note   '),
+    unchecked: paint.warn('skipped'),
+    warning: paint.warn('warning'),
+    error: paint.bad('FAULT  '),
+  };
+  return findings.flatMap(({ severity, code, subject = code, message, fix }) => {
+    const fixLines = fix === undefined ? [] : wrapLines(fix, 80, INDENT);
+    return [...hangingLines(`${words[severity]}  `, `${subject}: ${message}`), ...fixLines];
   });
 }

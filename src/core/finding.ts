@@ -1,26 +1,53 @@
 import { defined } from './defined.ts';
 
-/** One thing that was looked at, by `quorate hsm doctor` and its like. */
+/** `unchecked` is neither a pass nor a failure: the check did not run. A `note` informs and decides nothing. */
+export type Severity = 'ok' | 'note' | 'unchecked' | 'warning' | 'error';
+
+/** The result of one check. Each command maps it to its own released JSON on output. */
 export interface Finding {
-  readonly level: 'ok' | 'warning' | 'fault';
-  /** For scripts: what it is about without the name, in small letters: `seal`, `plugin-log`, `token`. */
+  /** The stable identifier that scripts match, in lower case: `seal`, `plugin-log`, `token`. */
   readonly code: string;
-  /** What it is about: `seal`, `plugin`, `token "a"`, `login`, `user "app-read-..."` */
+  readonly severity: Severity;
+  /** The checked object as displayed, where that is not the code: `token "a"`. */
+  readonly subject?: string;
+  readonly message: string;
+  /** An instruction that fixes the problem. */
+  readonly fix?: string;
+}
+
+/** Identifies a check. A string is a code. */
+export type CheckId = string | Pick<Finding, 'code' | 'subject'>;
+
+export function createFinding(severity: Severity, check: CheckId, message: string, fix?: string): Finding {
+  const id = typeof check === 'string' ? { code: check } : check;
+  return { ...id, severity, message, ...defined({ fix }) };
+}
+
+/** Identifies a check of a named object, which is displayed as `token "a"`. */
+export const namedCheck = (code: string, name: string): CheckId => ({ code, subject: `${code} "${name}"` });
+
+export const ok = (check: CheckId, message: string): Finding => createFinding('ok', check, message);
+
+export const warning = (check: CheckId, message: string, fix?: string): Finding =>
+  createFinding('warning', check, message, fix);
+
+export const fault = (check: CheckId, message: string, fix?: string): Finding =>
+  createFinding('error', check, message, fix);
+
+export const isErrorFinding = ({ severity }: Finding): boolean => severity === 'error';
+
+export const hasFault = (findings: readonly Finding[]): boolean => findings.some(isErrorFinding);
+
+/** A finding in the JSON output of the doctors and of the `edge` commands. */
+export interface FindingJson {
+  readonly level: Exclude<Severity, 'error'> | 'fault';
+  readonly code: string;
   readonly about: string;
   readonly text: string;
-  /** What to do about it. */
   readonly mend?: string;
 }
 
-function finding(level: Finding['level'], about: string, text: string, mend?: string): Finding {
-  const code = about.replace(/ ".*$/, '').replaceAll(' ', '-').toLowerCase();
-  return { level, code, about, text, ...defined({ mend }) };
+export function toFindingJson({ code, severity, subject = code, message, fix }: Finding): FindingJson {
+  const level = severity === 'error' ? 'fault' : severity;
+  return { level, code, about: subject, text: message, ...defined({ mend: fix }) };
 }
-
-export const ok = (about: string, text: string): Finding => finding('ok', about, text);
-
-export const warning = (about: string, text: string, mend?: string): Finding => finding('warning', about, text, mend);
-
-export const fault = (about: string, text: string, mend?: string): Finding => finding('fault', about, text, mend);
-
-export const hasFault = (findings: readonly Finding[]): boolean => findings.some(({ level }) => level === 'fault');

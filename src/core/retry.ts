@@ -63,3 +63,26 @@ export async function retry<T>(attempt: (remainingMs: number) => Promise<T>, opt
     if (signal?.aborted === true) throw new QuorateError('cancelled', 'cancelled while waiting for the server');
   }
 }
+
+export interface PollOptions {
+  readonly timeoutMs: number;
+  readonly intervalMs: number;
+  readonly signal?: AbortSignal | undefined;
+}
+
+/**
+ * Calls `check` at a fixed interval until `isDone` accepts its result or the timeout is over.
+ * @returns the last result, which the caller must test. @throws the error of `check`; `AbortError` if `signal` is aborted.
+ */
+export async function pollUntil<T>(
+  check: () => Promise<T>,
+  isDone: (result: T) => boolean,
+  { timeoutMs, intervalMs, signal }: PollOptions,
+): Promise<T> {
+  const deadline = Date.now() + timeoutMs;
+  for (;;) {
+    const result = await check();
+    if (isDone(result) || Date.now() >= deadline) return result;
+    await delay(intervalMs, undefined, { signal });
+  }
+}

@@ -1,4 +1,4 @@
-import { fault, type Finding, ok, warning } from '../core/finding.ts';
+import { fault, type Finding, ok, warning, namedCheck } from '../core/finding.ts';
 import { showDuration } from '../core/duration.ts';
 import { counted } from '../core/layout.ts';
 import type { ListedNetworks } from './lists.ts';
@@ -33,7 +33,7 @@ export async function refresh(
   const refused = new Map<string, readonly string[]>([[TRIAL, [TRIAL_ADDRESS]]]);
   const findings: Finding[] = [];
   for (const { name, oldest, read } of sources) {
-    const about = `list "${name}"`;
+    const about = namedCheck('list', name);
     const last = before.get(name) ?? [];
     const keep = (why: string): void => {
       refused.set(name, last);

@@ -17,6 +17,8 @@ import {
 import type { Server } from './stanza.ts';
 import { type GivenSetting, readConfiguration, type SealSettings } from './kms/configuration.ts';
 
+const PIN_CHECK = { code: 'pin', subject: 'PIN' };
+
 /** The type that names quorate's own plugin, whose settings are known in full. */
 export const OWN_PLUGIN = 'quorate-kms';
 
@@ -110,7 +112,7 @@ function shapeOf({ type, nested, twice, settings, place }: SealEntry, server: Se
       .filter(([key, value]) => /(?:^|_)pin$/.test(key) && !/^(?:file|env):\/\//.test(value))
       .map(([key]) =>
         warning(
-          'PIN',
+          PIN_CHECK,
           `${key} is in the configuration itself (${place})`,
           `Anybody who can read the file has the PIN. ${instead}`,
         ),
@@ -212,11 +214,11 @@ function serverSealFindings(seal: SealEntry, server: Server): Finding[] {
 const GIVEN_ELSEWHERE = /^(?:(?:token\d+_)?(lib|key_label)|(token_label|pin|hmac_key_label)(?:_file)?) is missing/;
 
 function orInEnvironment(finding: Finding, seal: SealEntry, server: Server): Finding {
-  const [, shared, own] = GIVEN_ELSEWHERE.exec(finding.text) ?? [];
+  const [, shared, own] = GIVEN_ELSEWHERE.exec(finding.message) ?? [];
   const key = shared ?? own;
   if (key === undefined) return finding;
   const name = variableOf(key, seal, server);
-  return warning(finding.about, finding.text, `This only works if ${name} is set in the environment of the server.`);
+  return warning(finding.code, finding.message, `This only works if ${name} is set in the environment of the server.`);
 }
 
 /** Of Vault Enterprise 1.16 and later, by its documentation. */

@@ -12,6 +12,10 @@ import type { SealFound } from './check-config.ts';
 import { type SealState, stateIn } from './kms/title.ts';
 import type { StoredSeal } from './stored-seal.ts';
 
+const ROUND_TRIP_CHECK = { code: 'round-trip', subject: 'round trip' };
+const STORED_KEYS_CHECK = { code: 'stored-keys', subject: 'stored keys' };
+const PLUGIN_LOG_CHECK = { code: 'plugin-log', subject: 'plugin log' };
+
 /** What a plugin is started with. */
 interface PluginStart {
   /** See `environmentOf`. */
@@ -114,7 +118,7 @@ export async function tryPlugin(
     await process.setConfig(Object.fromEntries(seal.settings));
     const type = await process.type();
     const tried = encrypts ? await goRound(process, type) : undefined;
-    if (tried?.level === 'fault') return [tried];
+    if (tried?.severity === 'error') return [tried];
     const opened = await tryStored(process, type, stored);
     const said = logged(process);
     const ended = await process.stop();
@@ -123,11 +127,11 @@ export async function tryPlugin(
       ...(tried === undefined ? [] : [tried]),
       ...opened,
       ...said,
-      ...(ended ? [] : [warning('round trip', 'the plugin did not terminate when asked to, and was killed')]),
+      ...(ended ? [] : [warning(ROUND_TRIP_CHECK, 'the plugin did not terminate when asked to, and was killed')]),
     ];
   } catch (error) {
     rethrowBug(error);
-    return [fault('round trip', error.message, error.hint), ...(process === undefined ? [] : logged(process))];
+    return [fault(ROUND_TRIP_CHECK, error.message, error.hint), ...(process === undefined ? [] : logged(process))];
   } finally {
     // One that is killed leaves its folder behind.
     await process?.stop();
@@ -140,8 +144,8 @@ async function goRound(plugin: KmsPlugin, type: string): Promise<Finding> {
   const back = await plugin.decrypt(await plugin.encrypt(plaintext));
   const took = (performance.now() - start).toFixed(0);
   return Buffer.compare(back, plaintext) === 0
-    ? ok('round trip', `the plugin (type ${type}) encrypted and decrypted in ${took} ms`)
-    : fault('round trip', 'the plugin did not decrypt what it had encrypted');
+    ? ok(ROUND_TRIP_CHECK, `the plugin (type ${type}) encrypted and decrypted in ${took} ms`)
+    : fault(ROUND_TRIP_CHECK, 'the plugin did not decrypt what it had encrypted');
 }
 
 /** What a finding is about that says that the server needs a migration before this seal opens it. */
@@ -163,12 +167,12 @@ async function tryStored(plugin: KmsPlugin, type: string, stored: StoredSeal | u
   if (stored.blobs.length === 0) return [];
   try {
     for (const blob of stored.blobs) (await plugin.decrypt(blob)).fill(0);
-    return [ok('stored keys', 'the plugin decrypts what this server has stored')];
+    return [ok(STORED_KEYS_CHECK, 'the plugin decrypts what this server has stored')];
   } catch (error) {
     rethrowBug(error);
     return [
       fault(
-        'stored keys',
+        STORED_KEYS_CHECK,
         `the plugin cannot decrypt what this server has stored: ${error.message}`,
         'If the server is still unsealed, do not restart or seal it. Put back the token or the key that is named here, or the stanza that the server was started with.',
       ),
@@ -179,7 +183,7 @@ async function tryStored(plugin: KmsPlugin, type: string, stored: StoredSeal | u
 function logged({ log }: KmsPlugin): Finding[] {
   return log
     .filter(({ level }) => level === 'warn' || level === 'error')
-    .map(({ message }) => warning('plugin log', message));
+    .map(({ message }) => warning(PLUGIN_LOG_CHECK, message));
 }
 
 /**

@@ -6,11 +6,13 @@ import type { Token } from './pkcs11/token.ts';
 import type { RemoteSession } from './pkcs11/wire.ts';
 import { factsOf, may, type ServerUser } from './access.ts';
 import { findKey, type JudgedKey } from './seal-keys.ts';
-import { fault, type Finding, ok, warning } from '../core/finding.ts';
+import { fault, type Finding, ok, warning, namedCheck, type CheckId } from '../core/finding.ts';
 import { pinWarning } from './login.ts';
 import { findSealKey, findSealToken, readSealPin, type SealTools } from './seal-token.ts';
 import type { ServerSeal } from './server-config.ts';
 import { tryKey } from './trial.ts';
+
+const PIN_CHECK = { code: 'pin', subject: 'PIN' };
 
 export interface ExamineTools extends SealTools {
   /** The user that the server runs as, where it was told. */
@@ -30,7 +32,7 @@ export async function examineToken(
   tools: ExamineTools,
   own?: ServerSeal,
 ): Promise<readonly Finding[]> {
-  const about = `token "${settings.name}"`;
+  const about = namedCheck('token', settings.name);
   const findings: Finding[] = [];
   try {
     findings.push(...(await examineFile('library', settings.lib, tools)));
@@ -73,7 +75,7 @@ export async function examineToken(
   return findings;
 }
 
-async function examineFile(about: string, path: string, { user }: ExamineTools): Promise<Finding[]> {
+async function examineFile(about: CheckId, path: string, { user }: ExamineTools): Promise<Finding[]> {
   const file = await factsOf(path);
   if (file === undefined || user === undefined || may('read', file, user)) return [];
   return [
@@ -94,27 +96,27 @@ async function examinePin(
     const where =
       source.kind === 'environment' ? `the server's environment (${source.name})` : 'the configuration, or BAO_HSM_PIN';
     // Such a server reads no file; of a PIN in its configuration the check of that has warned.
-    if (own !== undefined) return source.kind === 'environment' ? [ok('PIN', `it is in ${where}`)] : [];
-    return [warning('PIN', `it is in ${where}`, 'A file is safer, ideally a systemd credential: use pin_file.')];
+    if (own !== undefined) return source.kind === 'environment' ? [ok(PIN_CHECK, `it is in ${where}`)] : [];
+    return [warning(PIN_CHECK, `it is in ${where}`, 'A file is safer, ideally a systemd credential: use pin_file.')];
   }
   const file = await factsOf(source.path);
   // Whoever reads the PIN next says so where there is none.
   if (isCredential(source.path, env))
-    return file === undefined ? [] : [ok('PIN', `${source.path}, a systemd credential`)];
+    return file === undefined ? [] : [ok(PIN_CHECK, `${source.path}, a systemd credential`)];
   if (file === undefined) {
     return [
       fault(
-        'PIN',
+        PIN_CHECK,
         `${source.path} does not exist, or is not visible to you`,
         "Run this as root, or as the server's user.",
       ),
     ];
   }
-  if ((file.mode & 0o007) !== 0) return [fault('PIN', `everybody may read ${source.path}`, `chmod 600 ${source.path}`)];
+  if ((file.mode & 0o007) !== 0) return [fault(PIN_CHECK, `everybody may read ${source.path}`, `chmod 600 ${source.path}`)];
   if (user !== undefined && !may('read', file, user)) {
-    return [fault('PIN', `${user.name} may not read ${source.path}`, `chown ${user.name} ${source.path}`)];
+    return [fault(PIN_CHECK, `${user.name} may not read ${source.path}`, `chown ${user.name} ${source.path}`)];
   }
-  return [ok('PIN', `${source.path} (mode ${(file.mode & 0o777).toString(8)})`)];
+  return [ok(PIN_CHECK, `${source.path} (mode ${(file.mode & 0o777).toString(8)})`)];
 }
 
 async function examineKey(
@@ -129,7 +131,7 @@ async function examineKey(
   try {
     return await library.withSession(token, {}, async (session) => {
       const key = await findSealKey(library, session, token, pin, settings);
-      const about = `key "${key.label}"`;
+      const about = namedCheck('key', key.label);
       const findings = key.faults
         .filter(({ severity }) => severity === 'warning' || allowExtractable)
         .map(({ text }) => warning(about, text));
@@ -156,11 +158,11 @@ async function examineUntried(
   key: JudgedKey,
   { untried, hmacKey }: ServerSeal,
 ): Promise<Finding[]> {
-  const about = `key "${key.label}"`;
+  const about = namedCheck('key', key.label);
   const unfit = key.faults.filter(({ severity }) => severity === 'unfit').map(({ text }) => fault(about, text));
   const there = ok(about, `${key.type}, id ${key.id}; quorate cannot test ${untried ?? ''}`);
   const findings = unfit.length > 0 ? unfit : [there];
   if (hmacKey === undefined) return findings;
   const { label, type, id } = await findKey(session, hmacKey);
-  return [...findings, ok(`key "${label}"`, `${type}, id ${id}, for the HMAC; not tested`)];
+  return [...findings, ok(namedCheck('key', label), `${type}, id ${id}, for the HMAC; not tested`)];
 }

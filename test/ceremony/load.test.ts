@@ -93,8 +93,8 @@ describe('exampleKeys', () => {
       const named = text.match(/SHA256:A{40}/g) ?? [];
       const [finding, ...more] = exampleKeys((await loadScript(text, file)).script);
       expect(more).toEqual([]);
-      expect(finding).toMatchObject({ code: 'ssh-key', ok: false });
-      expect(finding?.finding.split(',')).toHaveLength(named.length);
+      expect(finding).toMatchObject({ code: 'ssh-key', severity: 'error' });
+      expect(finding?.message.split(',')).toHaveLength(named.length);
 
       const mended = text.replaceAll(/SHA256:A{42}/g, `SHA256:${'bC3'.repeat(14)}`);
       expect(exampleKeys((await loadScript(mended, file)).script)).toEqual([]);
@@ -125,8 +125,8 @@ describe('the custodians of a script without their SSH keys', () => {
     expect(allCanSign({}, custodians)).toEqual([]);
     const remote = {} as RemoteCustodians;
     expect(allCanSign({ remote }, custodians)).toMatchObject([
-      { ok: false, finding: expect.stringContaining('of Cleo') as unknown },
+      { severity: 'error', message: expect.stringContaining('of Cleo') as unknown },
     ]);
-    expect(allCanSign({ remote }, custodians.slice(0, 2))).toMatchObject([{ ok: true }]);
+    expect(allCanSign({ remote }, custodians.slice(0, 2))).toMatchObject([{ severity: 'ok' }]);
   });
 });

@@ -42,13 +42,13 @@ function peer(name: string): PeerSurvey['peer'] {
 }
 
 function failed(findings: readonly Finding[]): readonly string[] {
-  return findings.filter(({ ok }) => !ok).map(({ code, finding }) => `${code}: ${finding}`);
+  return findings.filter(({ severity }) => severity === 'error').map(({ code, message }) => `${code}: ${message}`);
 }
 
 describe('clocks', () => {
   it.each([0, 400, 999, 4_999, -400, -999, -4_000, -4_999])('agree at %i ms', (skew) => {
     const findings = clocksAgree([survey('one', skew), survey('two', 0)], POLICY);
-    expect(findings).toMatchObject([{ code: 'clock', ok: true }]);
+    expect(findings).toMatchObject([{ code: 'clock', severity: 'ok' }]);
   });
 
   it.each([

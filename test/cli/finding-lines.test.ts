@@ -2,11 +2,11 @@ import { expect, it } from 'vitest';
 import { findingLines } from '../../src/cli/finding-lines.ts';
 import { NO_PAINT } from '../support/paint.ts';
 
-it('keeps findings and their mends within 80 columns', () => {
+it('keeps findings and their fixes within 80 columns', () => {
   const text = 'a key that can be read out, and many more words besides which say what is wrong with it';
   const findings = [
-    { level: 'fault', code: 'key', about: 'token "prod-seal"', text, mend: `${text}: ${text}` },
-    { level: 'ok', code: 'pin', about: 'PIN', text: 'right' },
+    { severity: 'error', code: 'key', subject: 'token "prod-seal"', message: text, fix: `${text}: ${text}` },
+    { severity: 'ok', code: 'pin', subject: 'PIN', message: 'right' },
   ] as const;
   const lines = findingLines(findings, NO_PAINT);
   expect(lines.every((line) => line.length <= 80)).toBe(true);

@@ -88,26 +88,26 @@ describe('a refresh', () => {
       before,
     );
     expect(refusedText(refused)).toBe('127.0.0.254 trial\n9.9.9.9 a\n2.2.2.0/24 b\n3.3.3.3 c\n');
-    expect(findings.map(({ level }) => level)).toEqual(['ok', 'fault', 'fault']);
+    expect(findings.map(({ severity }) => severity)).toEqual(['ok', 'error', 'error']);
   });
 
   it('lets in again whom CrowdSec no longer bans', async () => {
     for (const text of ['[]\n', 'null\n']) expect(readList(text)).toMatchObject({ networks: [], isBare: true });
     for (const text of ['', '{"message":"access forbidden"}']) expect(readList(text).isBare).toBe(false);
     const { refused, findings } = await refresh([source('bare', [])], readRefused('1.1.1.1 bare\n'));
-    expect([refused.get('bare'), findings[0]?.level]).toEqual([[], 'ok']);
+    expect([refused.get('bare'), findings[0]?.severity]).toEqual([[], 'ok']);
   });
 
   it('does not believe a list that has everybody', async () => {
     const all = Array.from({ length: 256 }, (_, first) => `${first}.0.0.0/8`);
     expect(readList(all.join('\n')).isSweeping).toBe(true);
     const { refused, findings } = await refresh([source('all', all)], before);
-    expect([refused.get('all'), findings[0]?.level]).toEqual([[], 'fault']);
+    expect([refused.get('all'), findings[0]?.severity]).toEqual([[], 'error']);
   });
 
   it('names a stale list, which stays in force, and forgets one that is no longer wanted', async () => {
     const { refused, findings } = await refresh([source('a', ['9.9.9.9'], 61)], before);
     expect(refusedText(refused)).toBe('127.0.0.254 trial\n9.9.9.9 a\n');
-    expect(findings).toMatchObject([{ level: 'fault', text: expect.stringContaining('old') as string }]);
+    expect(findings).toMatchObject([{ severity: 'error', message: expect.stringContaining('old') as string }]);
   });
 });

@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { Untested } from '../../src/edge/check/report.ts';
-import type { Finding } from '../../src/core/finding.ts';
+import type { FindingJson } from '../../src/core/finding.ts';
 import { type Edge, endpoint, type PeerFrontend } from '../../src/edge/edge.ts';
 import { listenerStanza } from '../../src/edge/listeners.ts';
 import { EXEMPT_PATHS, quotaWrites } from '../../src/edge/quotas.ts';
@@ -91,7 +91,7 @@ describe(`quorate edge check against a broken edge, before three peers of ${SERV
     const ended = await run(config, [...args, '--format', 'json'], variables);
     const error = errorCode(ended);
     if (error !== undefined) return { status: ended.status, outcomes: [{ error }] };
-    const { findings, untested } = JSON.parse(ended.stdout) as { findings: Finding[]; untested: Untested[] };
+    const { findings, untested } = JSON.parse(ended.stdout) as { findings: FindingJson[]; untested: Untested[] };
     const faults = findings.filter(({ level }) => level === 'fault').map(({ code }) => ({ fault: code }));
     return { status: ended.status, outcomes: [...faults, ...untested.map(({ code }) => ({ untested: code }))] };
   }
@@ -216,7 +216,7 @@ describe(`quorate edge check against a broken edge, before three peers of ${SERV
     await administer('POST', 'sys/quotas/rate-limit/batch', { path: 'cubbyhole/', rate: 999_999 });
     const { stdout } = await run(edge.config, ['--format', 'json'], env);
     await administer('DELETE', 'sys/quotas/rate-limit/batch');
-    const { findings } = JSON.parse(stdout) as { findings: Finding[] };
+    const { findings } = JSON.parse(stdout) as { findings: FindingJson[] };
     expect(findings.filter(({ level }) => level !== 'ok')).toMatchObject([{ level: 'warning', code: 'other-quotas' }]);
   });
 

@@ -4,6 +4,7 @@ import { readServerConfig } from '../../src/hsm/server-config.ts';
 import { type SealStanza, sealStanza, type SealToken, type Server } from '../../src/hsm/stanza.ts';
 import { environmentSettings, readConfiguration } from '../../src/hsm/kms/configuration.ts';
 import { codeOf } from '../support/errors.ts';
+import { toFindingJson } from '../../src/core/finding.ts';
 
 const TOKEN: SealToken = {
   ...{ lib: '/usr/lib/x.so', label: 'to"ken', serial: '01', keyLabel: 'seal', keyId: '0a', mechanism: 'aes-gcm' },
@@ -32,7 +33,7 @@ function faults(
   const isEnvironmentKnown = env !== 'unknown';
   const known = isEnvironmentKnown ? env : KNOWN;
   return checkConfig(config(text), server, known, { isEnvironmentKnown })
-    .findings.filter(({ level }) => level !== 'ok')
+    .findings.map(toFindingJson).filter(({ level }) => level !== 'ok')
     .map(({ level, text: said }) => `${level}: ${said}`);
 }
 
@@ -230,7 +231,7 @@ describe('the check of a configuration', () => {
     expect(overridingSettings(seal, given)).toEqual([
       ...['token2_key_id', 'token1_key_label', 'BAO_HSM_KEY_LABEL (in the environment of the server)'],
     ]);
-    expect(overridingVariables(seal, given).map(({ text }) => text)).toEqual([
+    expect(overridingVariables(seal, given).map(({ message }) => message)).toEqual([
       'BAO_HSM_KEY_LABEL overrides key_label in the stanza (bao.hcl:1)',
     ]);
   });
@@ -289,7 +290,7 @@ describe('the check of a configuration', () => {
   it('advises no PIN file to a server that reads none', () => {
     const text = 'seal "pkcs11" {\n lib = "/x.so"\n slot = "0"\n key_label = "k"\n pin = "1234"\n}';
     const { findings } = checkConfig(config(text), 'vault', KNOWN);
-    expect(findings[0]?.mend).toContain('VAULT_HSM_PIN');
-    expect(findings[0]?.mend).not.toContain('pin_file');
+    expect(findings[0]?.fix).toContain('VAULT_HSM_PIN');
+    expect(findings[0]?.fix).not.toContain('pin_file');
   });
 });

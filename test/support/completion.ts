@@ -29,7 +29,7 @@ export async function notesOf(folder = ''): Promise<readonly string[]> {
 export async function faultsOf(folder: string): Promise<readonly string[]> {
   const { sshKeygen } = await loadPrograms(process.env);
   const { findings } = await verifyFolder({ place: await locateRecord(folder), sshKeygen });
-  return findings.flatMap(({ outcome, text }) => (outcome === 'fail' ? [text] : []));
+  return findings.flatMap(({ severity, message }) => (severity === 'error' ? [message] : []));
 }
 
 /** The first root token of a ceremony, as its holder can read it; also after it was revoked. */

@@ -2,7 +2,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, expect } from 'vitest';
 import { defined } from '../../src/core/defined.ts';
-import type { Finding } from '../../src/core/finding.ts';
+import type { FindingJson } from '../../src/core/finding.ts';
 import type { TestBroker } from './broker.ts';
 import { callPeer } from './cluster.ts';
 
@@ -13,7 +13,7 @@ interface Examination {
   readonly status: number | null;
   /** What is not as it should be, as `level code`. */
   readonly bad: readonly string[];
-  readonly findings: readonly Finding[];
+  readonly findings: readonly FindingJson[];
 }
 
 interface TestDoctor {
@@ -37,7 +37,7 @@ export function doctorFor(shared: () => TestBroker, engine: 'postgresql' | 'mari
     });
   const doctorAs: TestDoctor['doctorAs'] = async (env, ...args) => {
     const ended = await shared().runHere(['db', 'doctor', ...args, '--format', 'json'], env);
-    const { findings } = JSON.parse(ended.stdout || '{}') as { findings?: Finding[] };
+    const { findings } = JSON.parse(ended.stdout || '{}') as { findings?: FindingJson[] };
     if (findings === undefined) throw new Error(`${ended.stdout}${ended.stderr}`);
     const bad = findings.filter(({ level }) => level !== 'ok').map(({ level, code }) => `${level} ${code}`);
     return { status: ended.status, bad, findings };

@@ -4,7 +4,7 @@ import { defineCommand } from '../../cli/command.ts';
 import { findingLines } from '../../cli/finding-lines.ts';
 import { logIn } from '../../cli/log-in.ts';
 import { EXIT, QuorateError } from '../../core/errors.ts';
-import { type Finding, hasFault } from '../../core/finding.ts';
+import { type Finding, hasFault, toFindingJson } from '../../core/finding.ts';
 import { loginPath } from '../../vault/setup/logins.ts';
 import { examineCertificate } from '../doctor/certificate.ts';
 import { examineEncryptionKey } from '../doctor/encryption-key.ts';
@@ -61,7 +61,7 @@ export const command = defineCommand({
     }
     const isBad = examined.some(({ findings }) => hasFault(findings));
     const { paint } = output;
-    output.result({ roles: examined }, () => [
+    output.result({ roles: examined.map((role) => ({ ...role, findings: role.findings.map(toFindingJson) })) }, () => [
       ...examined.flatMap(({ path, findings }) => [paint.strong(path), ...findingLines(findings, paint), '']),
       ...examined
         .filter(({ findings }) => hasFault(findings))
@@ -118,12 +118,12 @@ function checkNames(
 
 /** What was made is ended by then; what could not be is said. */
 function interrupted(findings: readonly Finding[]): QuorateError {
-  const left = findings.filter(({ code, level }) => code === 'end' && level === 'fault');
+  const left = findings.filter(({ code, severity }) => code === 'end' && severity === 'error');
   if (left.length === 0)
     return new QuorateError('cancelled', 'interrupted; nothing that was made for the test works any more');
-  return new QuorateError('lease-unrevoked', `interrupted: ${left.map(({ text }) => text).join('; ')}`, {
+  return new QuorateError('lease-unrevoked', `interrupted: ${left.map(({ message }) => message).join('; ')}`, {
     hint: left
-      .map(({ mend }) => mend ?? '')
+      .map(({ fix }) => fix ?? '')
       .join(' ')
       .trim(),
   });

@@ -24,7 +24,7 @@ export async function examineEncryptionKey(request: ExamineRequest, key: Encrypt
     return compare(request, own, [change]);
   });
   // Otherwise a server may make the key that is asked for.
-  if (signal.aborted || setup.some(({ text }) => text.endsWith('is not on the server'))) return setup;
+  if (signal.aborted || setup.some(({ message: text }) => text.endsWith('is not on the server'))) return setup;
   const found: Finding[] = [...setup];
   const token = await logIn(request, key, found);
   found.push(...(await attempt('use', () => tryKey(token?.session ?? session, key))));

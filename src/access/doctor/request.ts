@@ -1,5 +1,5 @@
 import { rethrowBug } from '../../core/errors.ts';
-import { fault, type Finding, ok } from '../../core/finding.ts';
+import { fault, type Finding, ok, type CheckId } from '../../core/finding.ts';
 import type { RunProgram } from '../../core/programs/run.ts';
 import type { Flavour } from '../../vault/flavour.ts';
 import type { ClusterSession } from '../../vault/peer.ts';
@@ -31,7 +31,7 @@ export interface Patient {
 export const SHORT = 300;
 
 /** What `look` finds. What kept it from that is a fault, so that the rest is looked at too. Throws only bugs. */
-export async function attempt(about: string, look: () => Promise<readonly Finding[]>): Promise<readonly Finding[]> {
+export async function attempt(about: CheckId, look: () => Promise<readonly Finding[]>): Promise<readonly Finding[]> {
   try {
     return await look();
   } catch (error) {

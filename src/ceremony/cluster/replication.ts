@@ -1,7 +1,7 @@
 import { assertFault } from '../../core/errors.ts';
-import { lookUntil } from '../look-until.ts';
 import type { PeerSurvey } from '../survey.ts';
 import type { Remark } from './diagnosis.ts';
+import { pollUntil } from '../../core/retry.ts';
 
 const REPLICATION_TIMEOUT_MS = 3000;
 const POLL_INTERVAL_MS = 100;
@@ -18,7 +18,7 @@ export async function diagnoseReplication(surveys: readonly PeerSurvey[], signal
     if (state !== 'standby' || start === undefined || start >= target) return false;
     const hasMoved = async (): Promise<boolean> =>
       (await peer.leader({ signal }).catch(assertFault))?.appliedIndex !== start;
-    return !(await lookUntil(hasMoved, Boolean, { within: REPLICATION_TIMEOUT_MS, every: POLL_INTERVAL_MS, signal }));
+    return !(await pollUntil(hasMoved, Boolean, { timeoutMs: REPLICATION_TIMEOUT_MS, intervalMs: POLL_INTERVAL_MS, signal }));
   };
   const stalled = await Promise.all(surveys.map(isStalled));
   const names = surveys.filter((_, index) => stalled[index]).map(({ peer }) => peer.name);

@@ -6,8 +6,9 @@ import { askUntil } from '../by-hand.ts';
 import { failed, faultsIn, type Finding, isAccepted } from '../findings.ts';
 import type { Run } from '../kind.ts';
 import { activePeer, onLeader, withActive } from '../leadership.ts';
-import { lookUntil } from '../look-until.ts';
 import { VOTERS, votersHealthy } from '../rotation/voters.ts';
+import { isErrorFinding } from '../../core/finding.ts';
+import { pollUntil } from '../../core/retry.ts';
 
 /* The gates of every ceremony that takes the peers of a serving cluster down one at a time. */
 
@@ -59,8 +60,8 @@ export async function waitForReplication(
       return own === undefined || (index !== undefined && (own.appliedIndex ?? 0) < index);
     });
   };
-  const polling = { within: timeoutMs, every: POLL_INTERVAL_MS, signal: run.signal };
-  return { index, behind: await lookUntil(findBehind, ({ length }) => length <= tolerated, polling) };
+  const polling = { timeoutMs: timeoutMs, intervalMs: POLL_INTERVAL_MS, signal: run.signal };
+  return { index, behind: await pollUntil(findBehind, ({ length }) => length <= tolerated, polling) };
 }
 
 async function findActive(run: Pick<Run, 'cluster' | 'signal'>): Promise<Peer> {
@@ -83,7 +84,7 @@ export async function assertSpare(run: Run, peer: Peer): Promise<void> {
     if (isBlind && (await session.peer.sealStatus({ signal: run.signal })).storageType === 'raft') {
       await sleep(AUTOPILOT_LAG_MS, undefined, { signal: run.signal });
     }
-    return (await votersHealthy(run, session, CATCH_UP_TIMEOUT_MS, index)).filter(({ ok }) => !ok);
+    return (await votersHealthy(run, session, CATCH_UP_TIMEOUT_MS, index)).filter(isErrorFinding);
   });
   if (failures.length > 0) throw notSpare(peer, failures);
 }
@@ -109,7 +110,7 @@ const describeLag = ({ name }: Peer): Finding =>
   );
 
 function notSpare(peer: Peer, failures: readonly Finding[]): QuorateError {
-  const message = `the cluster cannot do without ${peer.name} now: ${failures[0]?.finding ?? ''}`.slice(0, 390);
+  const message = `the cluster cannot do without ${peer.name} now: ${failures[0]?.message ?? ''}`.slice(0, 390);
   return new QuorateError('preflight-failed', message, {
     faults: faultsIn(failures),
     hint: 'Fix these and resume the ceremony.',

@@ -22,6 +22,7 @@ import { defineCommand } from '../../cli/command.ts';
 import type { ConnectedCluster } from '../../cli/connect-cluster.ts';
 import { PLAINTEXT_NOTICE } from '../../vault/kubernetes/hints.ts';
 import { failed, type Finding } from '../findings.ts';
+import { isErrorFinding } from '../../core/finding.ts';
 
 const NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/;
 
@@ -242,7 +243,7 @@ async function drillFindings(context: Context, cluster: string): Promise<readonl
   ]);
   const loaded = await loadScript(await drillScript(cluster), DRILL);
   const findings = await livePreflight(context, loaded, context.cwd, new Map());
-  return findings.filter(({ ok }) => !ok);
+  return findings.filter(isErrorFinding);
 }
 
 /** Until a drill has proved a share, the roster holds no more than a claim on it. */

@@ -5,8 +5,8 @@ import { showSlip } from '../../cli/terminal/key-prompts.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { shownPath } from '../../core/layout.ts';
 import type { Secret } from '../../core/secret.ts';
-import { shellWord } from '../../hsm/commands/words.ts';
 import type { IssuedShare, ShareProof } from '../people.ts';
+import { quoteShellWord } from '../../core/shell-word.ts';
 
 /** Errors that asking again does not fix. */
 const FINAL = new Set<string>(['cancelled', 'bug', 'deadline-passed']);
@@ -58,7 +58,7 @@ export function createRoomProofs(
   /** Returns undefined if the custodian goes back. */
   async function proveElsewhere(issued: IssuedShare): Promise<ShareProof | undefined> {
     explain(`Send ${issued.holder} the file above. On their own machine they run:`);
-    output.say(`    quorate custodian decrypt ${shellWord(basename(issued.file))} --proof`);
+    output.say(`    quorate custodian decrypt ${quoteShellWord(basename(issued.file))} --proof`);
     const line = await prompts.text('The line that it printed (empty: go back):', { expects: { start: PROOF_START } });
     if (line === '') return undefined;
     const { x, salt, sha256 } = (await import('../proof.ts')).parseProof(line, issued);

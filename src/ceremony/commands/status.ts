@@ -29,7 +29,7 @@ export const command = defineCommand({
     const namespaces = inner.map((one) => ({ name: one.namespace, peers: one.surveys.map(toJson) }));
     const remarks = [
       ...diagnoseCluster(surveys, { isWhole: config?.peers.length === peers.length }),
-      ...reportPlaintext(peers).map(({ code, finding }) => ({ code, text: finding })),
+      ...reportPlaintext(peers).map(({ code, message }) => ({ code, text: message })),
       ...(await diagnoseReplication(surveys, context.signal)),
     ];
     const result = {

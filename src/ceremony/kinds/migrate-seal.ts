@@ -102,9 +102,9 @@ function stanzaFaults(key: string, type: string, text = `seal "${type}" {}`): re
 function together(): Finding {
   return {
     code: 'apart',
-    ok: false,
-    finding: NOT_REMOTE,
-    mend: 'Have a threshold of the custodians in the room, or at the administrator’s terminal, and leave --remote out.',
+    severity: 'error',
+    message: NOT_REMOTE,
+    fix: 'Have a threshold of the custodians in the room, or at the administrator’s terminal, and leave --remote out.',
     error: 'usage',
   };
 }
@@ -113,9 +113,9 @@ function together(): Finding {
 function unseen(version: string): Finding {
   return {
     code: 'flavour',
-    ok: false,
-    finding: `HashiCorp Vault ${version} does not report the new seal during a migration`,
-    mend: "Upgrade Vault, or migrate the seal by hand as HashiCorp's documentation says.",
+    severity: 'error',
+    message: `HashiCorp Vault ${version} does not report the new seal during a migration`,
+    fix: "Upgrade Vault, or migrate the seal by hand as HashiCorp's documentation says.",
     error: 'server-unsupported',
   };
 }

@@ -26,9 +26,9 @@ export const recover: Kind<RecoverScript> = {
     const hopeless = open.length > 0 && (await failedRotation({ ...run, cluster }, script)).hopeless;
     const findings: Finding[] = open.map(({ peer }) => ({
       code: 'all-sealed',
-      ok: hopeless,
-      finding: `${peer.name} is unsealed${hopeless ? '; the rotation found neither the new nor the old shares live' : ''}`,
-      mend: 'Restart and seal nothing: resume the rotation, which repairs it and loses nothing, while a peer is unsealed.',
+      severity: hopeless ? 'ok' : 'error',
+      message: `${peer.name} is unsealed${hopeless ? '; the rotation found neither the new nor the old shares live' : ''}`,
+      fix: 'Restart and seal nothing: resume the rotation, which repairs it and loses nothing, while a peer is unsealed.',
     }));
     if (open.length === 0) {
       const states = surveys.map((one) => named(one.peer.name, describeState(one))).join('; ');

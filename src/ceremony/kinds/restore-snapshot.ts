@@ -21,6 +21,7 @@ import { readLockTime } from './restore/lock-time.ts';
 import type { RestorePlan } from './restore/plan.ts';
 import { remainsStep } from './restore/remains.ts';
 import { emptyPeerSteps } from './restore/steps.ts';
+import { isErrorFinding } from '../../core/finding.ts';
 
 const SURVEY_TIMEOUT_MS = 10_000;
 
@@ -134,7 +135,7 @@ function describeShares(run: Run, choice: ChosenSnapshot): readonly string[] {
 async function assertOldClusterOff(run: Run, script: RestoreSnapshotScript): Promise<void> {
   const { snapshot } = await resumeChoice(run, script);
   const finding = await checkOldCluster(snapshot, run.cluster, await surveyCluster(run, SURVEY_TIMEOUT_MS));
-  if (!finding.ok && !isAccepted(run, finding.code)) throw preflightFailed([finding]);
+  if (isErrorFinding(finding) && !isAccepted(run, finding.code)) throw preflightFailed([finding]);
 }
 
 async function listNotes(run: Run, script: RestoreSnapshotScript): Promise<readonly string[]> {

@@ -36,6 +36,7 @@ import {
   recordServerTime,
   withoutLogin,
 } from './root-token/without-login.ts';
+import { isErrorFinding } from '../../core/finding.ts';
 
 const rootTokenScript = v.strictObject({
   'ceremony': v.literal('root-token'),
@@ -68,7 +69,7 @@ export const rootToken: Kind<RootTokenScript> = {
       ...clocksAgree(surveys, run.policy),
       ...(await oneLeader(run)),
     ];
-    if (general.some(({ ok, code }) => !ok && code === 'leader')) return general;
+    if (general.filter(isErrorFinding).some(({ code }) => code === 'leader')) return general;
     // In a namespace, root generation always needs a token.
     const active = run.cluster.namespace === undefined ? await electedPeer(run, unsealedFollower) : undefined;
     const unauthenticated = active && (await checkWithoutLogin(run, active, script.plan));

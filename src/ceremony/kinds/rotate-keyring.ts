@@ -9,8 +9,8 @@ import { payloadOf } from '../../vault/responses.ts';
 import { checksOf } from '../record/events.ts';
 import { COMMON, participantFaults } from '../script.ts';
 import { type Finding, passed } from '../findings.ts';
-import { lookUntil } from '../look-until.ts';
 import { surveyCluster } from '../survey.ts';
+import { pollUntil } from '../../core/retry.ts';
 
 const rotateKeyringScript = v.strictObject({ ceremony: v.literal('rotate-keyring'), ...COMMON });
 
@@ -65,7 +65,7 @@ function rotateStep(): Step {
 
 async function rotate(run: Run, leadership: Leadership): Promise<void> {
   const { session } = leadership;
-  for (const { finding } of await keyringFindings(session)) run.people.say(finding);
+  for (const { message } of await keyringFindings(session)) run.people.say(message);
   const now = await readTerm(session);
   // An earlier session may have asked already; its term is what counts from.
   const before = termBefore(run) ?? now.term;
@@ -82,10 +82,10 @@ async function rotate(run: Run, leadership: Leadership): Promise<void> {
   for (const again of [false, true]) {
     await leadership.check(run);
     const sent = await send(session, path);
-    const { term } = await lookUntil(
+    const { term } = await pollUntil(
       () => readTerm(session),
       (found) => found.term > before,
-      { within: sent === 'done' ? 0 : SETTLE, every: POLL, signal: run.signal },
+      { timeoutMs: sent === 'done' ? 0 : SETTLE, intervalMs: POLL, signal: run.signal },
     );
     if (term > before) {
       const status = sent === 'done' ? 204 : 0;

@@ -41,11 +41,11 @@ export const seal: Kind<SealScript> = {
     return [
       {
         code: 'reachable',
-        ok: mute.length < surveys.length,
-        finding: `${surveys.length - mute.length} of ${surveys.length} peers answer`,
+        severity: mute.length < surveys.length ? 'ok' : 'error',
+        message: `${surveys.length - mute.length} of ${surveys.length} peers answer`,
         ...(mute.length < surveys.length
           ? {}
-          : { mend: 'Stop the servers, and leave those with auto-unseal stopped.' }),
+          : { fix: 'Stop the servers, and leave those with auto-unseal stopped.' }),
       },
       ...byHandNotice(countStandbysToStop(surveys)),
       ...(await liveFindings(answering(run, surveys), surveys)),

@@ -17,6 +17,7 @@ import { announceAutoUnseal, autoUnsealStillSealed } from './unseal/auto-unseal.
 import { allOpen, openNamespaces } from './unseal/namespaces.ts';
 import { type Finding, passed } from '../findings.ts';
 import { presentShares } from '../quorum/share-set.ts';
+import { isErrorFinding } from '../../core/finding.ts';
 
 const unsealScript = v.strictObject({
   'ceremony': v.literal('unseal'),
@@ -62,9 +63,9 @@ export const unseal: Kind<UnsealScript> = {
         ? passed('reachable', mute.length === 0 ? count : `${count}; ${why}`)
         : {
             code: 'reachable',
-            ok: false,
-            finding: why,
-            mend: adviseOnUnreachable(mute, 'Start the servers, or correct their addresses, CA or pins.'),
+            severity: 'error',
+            message: why,
+            fix: adviseOnUnreachable(mute, 'Start the servers, or correct their addresses, CA or pins.'),
             ...(mute.every(({ fault }) => fault?.code === 'server-identity') ? { error: 'server-identity' } : {}),
           },
       ...[...sameVersion(surveys), ...clocksAgree(surveys, policy)].map(noted),
@@ -81,7 +82,7 @@ export const unseal: Kind<UnsealScript> = {
  * it shut. The record says what was found.
  */
 function noted(finding: Finding): Finding {
-  return finding.ok ? finding : passed(finding.code, `${finding.finding}; unsealing goes on`);
+  return !isErrorFinding(finding) ? finding : passed(finding.code, `${finding.message}; unsealing goes on`);
 }
 
 function collectStep(script: UnsealScript): Step {

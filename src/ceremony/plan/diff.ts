@@ -40,9 +40,9 @@ export async function planFindings(
     const title = `${actionTitle(one, index)}: ${head}`;
     findings.push({
       code: 'plan',
-      ok,
-      finding: printable(title),
-      ...(ok ? {} : { mend: 'The plan would fail there, after people gave their shares. Correct it, or the server.' }),
+      severity: ok ? 'ok' : 'error',
+      message: printable(title),
+      ...(ok ? {} : { fix: 'The plan would fail there, after people gave their shares. Correct it, or the server.' }),
     });
     for (const line of lines) findings.push(passed('plan', printable(`    ${line}`)));
   }

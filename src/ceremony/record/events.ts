@@ -1,6 +1,7 @@
 import * as v from 'valibot';
 import { QuorateError } from '../../core/errors.ts';
 import { looksSecret, placeLooksSecret } from '../../core/secret-shapes.ts';
+import { AUDIT_HMAC_PATTERN } from '../../vault/audit/hashes.ts';
 
 /**
  * The closed schema of a record's events. What is not named here cannot be written, so that a share, a token,
@@ -27,8 +28,7 @@ const spoken = v.pipe(v.string(), v.maxLength(400), oneLine, innocent);
 const digest = v.pipe(v.string(), v.regex(/^sha256:[0-9a-f]{64}$/));
 const coordinate = v.pipe(v.string(), v.regex(/^[0-9a-f]{2}$/));
 /** As audit devices write it (`sys/audit-hash`). */
-const hmac = v.pipe(v.string(), v.regex(/^hmac-sha256:[0-9a-f]{64}$/));
-export const takesHash = (text: string): boolean => v.is(hmac, text);
+const hmac = v.pipe(v.string(), v.regex(AUDIT_HMAC_PATTERN));
 const salt = v.pipe(v.string(), v.regex(/^[0-9a-f]{32}$/));
 const whole = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
 /** Exactly as `Date.toISOString` writes it. */

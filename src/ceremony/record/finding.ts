@@ -1,19 +1,39 @@
 import { defined } from '../../core/defined.ts';
+import type { Finding } from '../../core/finding.ts';
 
-/** `unchecked` is what nobody looked at: no proof of anything, and no pass. `note` is for people and decides nothing. */
-export type Outcome = 'ok' | 'fail' | 'unchecked' | 'note';
-
-export interface VerifyFinding {
-  readonly about: 'record' | 'head' | 'outputs' | 'signatures' | 'roles' | 'audit log';
-  readonly outcome: Outcome;
-  readonly text: string;
+/** The result of one check of a record. An `unchecked` finding fails the verification, as an error does. */
+export interface VerifyFinding extends Finding {
+  readonly code: keyof typeof SUBJECTS;
+  readonly subject: string;
+  readonly severity: 'ok' | 'note' | 'unchecked' | 'error';
   /** The line of the record or of SHA256SUMS, from 1. */
   readonly line?: number;
 }
 
+const SUBJECTS = {
+  'record': 'record',
+  'head': 'head',
+  'outputs': 'outputs',
+  'signatures': 'signatures',
+  'roles': 'roles',
+  'audit-log': 'audit log',
+} as const;
+
 export const finding = (
-  about: VerifyFinding['about'],
-  outcome: Outcome,
-  text: string,
+  code: VerifyFinding['code'],
+  severity: VerifyFinding['severity'],
+  message: string,
   line?: number,
-): VerifyFinding => ({ about, outcome, text, ...defined({ line }) });
+): VerifyFinding => ({ code, subject: SUBJECTS[code], severity, message, ...defined({ line }) });
+
+/** A finding in the JSON output of `ceremony verify`. */
+export interface VerifyFindingJson {
+  readonly about: string;
+  readonly outcome: 'ok' | 'note' | 'unchecked' | 'fail';
+  readonly text: string;
+  readonly line?: number;
+}
+
+export function toVerifyFindingJson({ subject, severity, message, line }: VerifyFinding): VerifyFindingJson {
+  return { about: subject, outcome: severity === 'error' ? 'fail' : severity, text: message, ...defined({ line }) };
+}

@@ -50,8 +50,8 @@ export async function checkSigners(
   const findings: VerifyFinding[] = [];
   const results = new Map<string, SignerResult>();
   const names = (await readdir(request.folder).catch(() => [])).sort();
-  const add = (outcome: VerifyFinding['outcome'], text: string): void => {
-    findings.push(finding('signatures', outcome, text));
+  const add = (severity: VerifyFinding['severity'], text: string): void => {
+    findings.push(finding('signatures', severity, text));
   };
   if (request.allowedSigners === undefined) {
     add('unchecked', 'SIGNATURES UNCHECKED: bring a file of keys that you trust (--allowed-signers)');
@@ -60,7 +60,7 @@ export async function checkSigners(
     if (name.endsWith(`${DISSENT}.json`)) {
       // Without its signature it would otherwise go unnoticed, and so would its removal.
       const signature = name.replace(/json$/, 'sig');
-      if (!names.includes(signature)) add('fail', `${printable(name)} has no signature`);
+      if (!names.includes(signature)) add('error', `${printable(name)} has no signature`);
       continue;
     }
     if (!name.endsWith(SIGNATURE)) {
@@ -73,7 +73,7 @@ export async function checkSigners(
     const holders = request.people.filter((person) => signerName(person.name) === owner);
     const [person] = holders;
     if (person === undefined || holders.length > 1) {
-      add('fail', `${printable(name)} is by nobody whom the record names, or by more than one`);
+      add('error', `${printable(name)} is by nobody whom the record names, or by more than one`);
       continue;
     }
     const judged = await judge(request, person, stem, dissents);
@@ -90,7 +90,7 @@ export async function checkSigners(
     }
   }
   for (const person of request.people) {
-    if (person.ssh.length > 1) add('fail', `${person.name}: the record has more than one SSH key for this name`);
+    if (person.ssh.length > 1) add('error', `${person.name}: the record has more than one SSH key for this name`);
     if (results.has(person.name)) continue;
     results.set(person.name, { name: person.name, roles: person.roles, signature: 'missing' });
     if (person.ssh.length > 0) add('note', `${person.name}: has not signed`);
@@ -98,9 +98,9 @@ export async function checkSigners(
   return { findings, signers: request.people.flatMap(({ name }) => results.get(name) ?? []) };
 }
 
-function outcomeOf({ signature }: Judged): VerifyFinding['outcome'] {
+function outcomeOf({ signature }: Judged): VerifyFinding['severity'] {
   if (signature === 'signed') return 'ok';
-  return signature === 'unchecked' ? 'unchecked' : 'fail';
+  return signature === 'unchecked' ? 'unchecked' : 'error';
 }
 
 async function judge(

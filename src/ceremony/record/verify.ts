@@ -16,7 +16,7 @@ import {
   hashFile,
   listFolder,
 } from './folder.ts';
-import { finding, type VerifyFinding } from './finding.ts';
+import { finding, type VerifyFinding, type VerifyFindingJson } from './finding.ts';
 import { sha256 } from './line.ts';
 import { checkText, parseSums } from './outputs.ts';
 import { type Participant, type Role, participants, signerName } from './participants.ts';
@@ -24,6 +24,9 @@ import { type ReadRecord, readRecord } from './read.ts';
 import { renderReport } from './report.ts';
 import { type SignerResult, checkSigners } from './verify-signers.ts';
 import { digestWords, namesDigest } from './words.ts';
+
+/** A verification in the JSON output of `ceremony verify`. */
+export type VerificationJson = Omit<Verification, 'findings'> & { readonly findings: readonly VerifyFindingJson[] };
 
 export interface Verification {
   /** True only when nothing failed and nothing was left unchecked. */
@@ -90,7 +93,7 @@ export async function verifyFolder(options: VerifyOptions): Promise<Verification
   });
   findings.push(...signatures.findings, ...roleFindings(options, people, signatures.signers));
   return {
-    ok: findings.every(({ outcome }) => outcome === 'ok' || outcome === 'note'),
+    ok: findings.every(({ severity }) => severity === 'ok' || severity === 'note'),
     rehearsal: record.lines.some(({ mode }) => mode === 'REHEARSAL'),
     ...defined({ ceremony: ceremonyName(record) }),
     head: record.head,
@@ -109,10 +112,10 @@ function ceremonyName({ lines }: ReadRecord): CeremonyName | undefined {
 }
 
 function recordFindings(record: ReadRecord): VerifyFinding[] {
-  const findings: VerifyFinding[] = record.faults.map(({ line, message }) => finding('record', 'fail', message, line));
+  const findings: VerifyFinding[] = record.faults.map(({ line, message }) => finding('record', 'error', message, line));
   const count = record.lines.length.toString();
   if (findings.length === 0) findings.push(finding('record', 'ok', `${count} events, chain unbroken`));
-  if (!record.closed) findings.push(finding('record', 'fail', 'the ceremony is not closed: more could be added'));
+  if (!record.closed) findings.push(finding('record', 'error', 'the ceremony is not closed: more could be added'));
   for (const { line, message } of record.notes) findings.push(finding('record', 'note', message, line));
   const exceptions = record.lines.filter(({ event }) => event === 'exception').length;
   if (exceptions > 0) {
@@ -127,13 +130,13 @@ function headFindings(record: ReadRecord, head: string | undefined): VerifyFindi
   if (head === undefined) return [];
   return namesDigest(head, record.head)
     ? [finding('head', 'ok', 'the head is the one that you brought')]
-    : [finding('head', 'fail', 'the head is NOT the one that you brought: another record, or mistyped')];
+    : [finding('head', 'error', 'the head is NOT the one that you brought: another record, or mistyped')];
 }
 
 async function outputFindings(place: RecordPlace, record: ReadRecord): Promise<VerifyFinding[]> {
   const findings: VerifyFinding[] = [];
   const fail = (text: string, line?: number): void => {
-    findings.push({ about: 'outputs', outcome: 'fail', text, ...defined({ line }) });
+    findings.push(finding('outputs', 'error', text, line));
   };
   const note = (text: string): void => {
     findings.push(finding('outputs', 'note', text));
@@ -171,7 +174,7 @@ async function outputFindings(place: RecordPlace, record: ReadRecord): Promise<V
       note(`${CHECK_FILE} is not what this quorate writes: take the commands from the manual instead`);
     }
   }
-  if (findings.every(({ outcome }) => outcome !== 'fail')) {
+  if (findings.every(({ severity }) => severity !== 'error')) {
     findings.unshift(
       finding(
         'outputs',
@@ -193,13 +196,13 @@ function roleFindings(
   for (const role of new Set(require)) {
     const holders = people.filter(({ roles }) => roles.includes(role)).map(({ name }) => name);
     const missing = holders.filter((name) => !signed.has(name));
-    if (holders.length === 0) findings.push(finding('roles', 'fail', `no ${role} took part`));
+    if (holders.length === 0) findings.push(finding('roles', 'error', `no ${role} took part`));
     else if (missing.length > 0)
-      findings.push(finding('roles', 'fail', `${role} required, not signed by ${missing.join(', ')}`));
+      findings.push(finding('roles', 'error', `${role} required, not signed by ${missing.join(', ')}`));
     else findings.push(finding('roles', 'ok', `${role}: signed by ${holders.join(', ')}`));
   }
   if (allowedSigners !== undefined && signed.size === 0) {
-    findings.push(finding('signatures', 'fail', 'nobody whose key is in your file has signed this record'));
+    findings.push(finding('signatures', 'error', 'nobody whose key is in your file has signed this record'));
   }
   return findings;
 }

@@ -12,6 +12,7 @@ import type { CommonScript, Custodian } from '../script.ts';
 import { surveyCluster } from '../survey.ts';
 import { findTicketKeys } from './ticket-keys.ts';
 import { ADD_ROLE, findTicketRoleProblem, type TicketProblem } from './ticket-role-check.ts';
+import { isErrorFinding } from '../../core/finding.ts';
 
 /** Checks, before a ceremony changes anything, that remote custodians can sign receipts and authenticate to the servers. */
 
@@ -62,7 +63,7 @@ export async function checkRemote(
 }
 
 const hasFailed = (findings: readonly Finding[], code: string): boolean =>
-  findings.some((one) => one.code === code && !one.ok);
+  findings.some((one) => one.code === code && isErrorFinding(one));
 
 function checkHolders(run: PreflightRun, findings: readonly Finding[]): readonly Finding[] {
   if (hasFailed(findings, 'roster')) return [];
@@ -73,7 +74,7 @@ function checkHolders(run: PreflightRun, findings: readonly Finding[]): readonly
       : quorumCanSign(run);
   // An invitation that no holder can answer fails with this code too.
   const isOnlyCause =
-    findings.every(({ ok }) => ok) && run.roster?.shares.some(({ ssh }) => ssh !== undefined) !== true;
+    !findings.some(isErrorFinding) && run.roster?.shares.some(({ ssh }) => ssh !== undefined) !== true;
   return isOnlyCause ? found.map((one) => ({ ...one, error: 'roster-invalid' })) : found;
 }
 
@@ -112,11 +113,11 @@ async function checkTickets(
   return failed(TICKETS, problems.map(({ problem }) => problem).join('; '), problems.map(({ fix }) => fix).join(' '));
 }
 
-const isTicketProblem = ({ code, ok }: Finding): boolean => code === TICKETS && !ok;
+const isTicketProblem = ({ code, severity }: Finding): boolean => code === TICKETS && severity === 'error';
 
-const explain = ({ finding, mend = '' }: Finding): readonly string[] => [
+const explain = ({ message: finding, fix = '' }: Finding): readonly string[] => [
   `Remote custodians get no tickets automatically: ${finding}.`,
-  mend,
+  fix,
 ];
 
 /** Turns a failed ticket finding into warnings, for a run without a terminal. */
@@ -137,6 +138,6 @@ export async function askAboutTickets(
   if (problem === undefined) return findings;
   for (const line of explain(problem)) people.say(line);
   if (!(await confirm('Do they have logins, or will you issue their tickets by hand?'))) return findings;
-  const confirmed = `the administrator confirmed that custodians have logins or get tickets by hand (${problem.finding})`;
+  const confirmed = `the administrator confirmed that custodians have logins or get tickets by hand (${problem.message})`;
   return findings.map((one) => (one === problem ? passed(TICKETS, confirmed) : one));
 }

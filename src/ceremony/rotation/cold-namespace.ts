@@ -3,7 +3,6 @@ import type { SealStatus } from '../../vault/peer.ts';
 import type { Given } from '../asking.ts';
 import { type Run, runWith, type Step } from '../kind.ts';
 import { withActive } from '../leadership.ts';
-import { lookUntil } from '../look-until.ts';
 import type { GivenShare } from '../people.ts';
 import { shareText } from '../share.ts';
 import { takersOf, waitForFollowers } from '../unseal/takers.ts';
@@ -15,6 +14,7 @@ import { newShares, type Plan } from './plan.ts';
 import { collectAtHand } from '../quorum/at-hand.ts';
 import type { ShareSet } from '../quorum/share-set.ts';
 import { surveyCluster } from '../survey.ts';
+import { pollUntil } from '../../core/retry.ts';
 
 const FOLLOW_TIMEOUT = 60_000;
 const SEALED_WITHIN = 10_000;
@@ -89,7 +89,7 @@ async function seal(run: Run, namespace: string): Promise<void> {
     const { signal } = run;
     const look = (): Promise<SealStatus> => peer.sealStatus({ signal });
     const isSealed = ({ sealed }: SealStatus): boolean => sealed;
-    if (isSealed(await lookUntil(look, isSealed, { within: SEALED_WITHIN, every: POLL, signal }))) return;
+    if (isSealed(await pollUntil(look, isSealed, { timeoutMs: SEALED_WITHIN, intervalMs: POLL, signal }))) return;
     throw new QuorateError('not-ready', `${namespace} is still unsealed (status ${status})`, {
       hint: `The login needs update on ${peer.sealPath}. Resume the ceremony.`,
     });

@@ -1,11 +1,11 @@
 import { QuorateError } from '../../core/errors.ts';
 import type { Peer } from '../../vault/peer.ts';
 import type { Run } from '../kind.ts';
-import { lookUntil } from '../look-until.ts';
 import { restartByHand } from '../by-hand.ts';
 import { describeState, isOpen, type PeerSurvey, surveyPeer } from '../survey.ts';
 import { wayBack } from './find-live.ts';
 import { areOpen, reopen } from './reopen.ts';
+import { pollUntil } from '../../core/retry.ts';
 
 const OPENS_WITHIN = 60_000;
 /** Three tries of the server, which makes one every 5 s (OpenBao 2.7.2). */
@@ -20,7 +20,7 @@ export async function restartToOpen(run: Run, peer: Peer, command?: string): Pro
   await restartByHand(run, peer, `Restart the server of ${peer.name}, and no other.`, { command });
   const { signal } = run;
   const look = (): Promise<PeerSurvey> => surveyPeer(peer, { signal, timeout: 5000 });
-  const survey = await lookUntil(look, isOpen, { within: OPENS_WITHIN, every: POLL, signal });
+  const survey = await pollUntil(look, isOpen, { timeoutMs: OPENS_WITHIN, intervalMs: POLL, signal });
   if (isOpen(survey)) return;
   throw new QuorateError('not-ready', `${peer.name} was restarted and has not opened: ${describeState(survey)}`, {
     hint: `Restart and seal no other peer. Does its seal answer? See the log of ${peer.name}; then resume.`,
@@ -36,8 +36,8 @@ export async function restartToOpen(run: Run, peer: Peer, command?: string): Pro
 export async function haveOpened(run: Run): Promise<boolean> {
   if (await areOpen(run, 'a majority')) return false;
   await reopen(run, [], 'a majority');
-  const patience = { within: STAYS_SHUT, every: POLL, signal: run.signal };
-  if (await lookUntil(() => areOpen(run, 'a majority'), Boolean, patience)) return true;
+  const polling = { timeoutMs: STAYS_SHUT, intervalMs: POLL, signal: run.signal };
+  if (await pollUntil(() => areOpen(run, 'a majority'), Boolean, polling)) return true;
   throw staysShut(run);
 }
 

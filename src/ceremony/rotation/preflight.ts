@@ -16,6 +16,7 @@ import { lackedRules } from '../rights.ts';
 import type { Custodian } from '../script.ts';
 import type { RotationScript } from './plan.ts';
 import type { PolicyRule } from '../../vault/setup/resource.ts';
+import { isErrorFinding } from '../../core/finding.ts';
 
 /** Which key's shares a cluster has: those of the root key, or under an auto-unseal seal those of the recovery key. */
 export function purposeOf(surveys: readonly PeerSurvey[]): RotationPurpose {
@@ -49,20 +50,20 @@ export async function rotationPreflight(run: PreflightRun, options: RotationPref
   if (shares !== purposeOf(surveys)) {
     findings.push({
       code: 'seal',
-      ok: false,
+      severity: 'error',
       ...(shares === 'rotate-root-key'
         ? {
-            finding: 'the cluster is opened by a seal of its own: its people hold shares of the recovery key',
-            mend: 'rotate-recovery-key gives them new ones; rotate-root-key with `seal: auto` makes a new root key.',
+            message: 'the cluster is opened by a seal of its own: its people hold shares of the recovery key',
+            fix: 'rotate-recovery-key gives them new ones; rotate-root-key with `seal: auto` makes a new root key.',
           }
         : {
-            finding: 'the cluster is opened by shares: it has no recovery key',
-            mend: 'Use rotate-root-key, without `seal: auto`.',
+            message: 'the cluster is opened by shares: it has no recovery key',
+            fix: 'Use rotate-root-key, without `seal: auto`.',
           }),
     });
     return findings;
   }
-  if (findings.some(({ ok, code }) => !ok && code === 'leader')) return findings;
+  if (findings.filter(isErrorFinding).some(({ code }) => code === 'leader')) return findings;
   const more = await liveFindings(run, surveys, async (session) => {
     const operation = await RotationOperation.on(session, purpose);
     const status = await operation.status().catch((error: unknown) => {
@@ -214,7 +215,7 @@ export function quorumCanSign({ remote, roster }: Pick<PreflightRun, 'remote' | 
   const finding = `${able} custodians have an SSH key in the roster, of ${roster.threshold} who must sign`;
   const mend =
     "Add each holder's fingerprint (ssh-keygen -lf) to their entry in the roster, under ssh, or run it without --remote.";
-  return [{ code: FINDING, ok, finding, ...(ok ? {} : { mend }) }];
+  return [ok ? passed(FINDING, finding) : failed(FINDING, finding, mend)];
 }
 
 /** The same of those who get new shares: each signs that they can read theirs, or the rotation never takes effect. */

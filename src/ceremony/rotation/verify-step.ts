@@ -1,4 +1,3 @@
-import { defined } from '../../core/defined.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { Run, Step } from '../kind.ts';
 import { type Leadership, onLeader } from '../leadership.ts';
@@ -11,7 +10,8 @@ import { recordLive } from './settle.ts';
 import { freshSnapshot, takeSnapshot } from './snapshot.ts';
 import { collectNew } from './collect.ts';
 import { votersHealthy } from './voters.ts';
-import { acceptedIn, failed, faultsIn } from '../findings.ts';
+import { acceptedIn, failed, faultsIn, toCheckFields } from '../findings.ts';
+import { isErrorFinding } from '../../core/finding.ts';
 
 const TRIES = 3;
 const WAITS = 'Nothing has taken effect, and the rotation waits on the leader. Fix these and resume the ceremony.';
@@ -81,11 +81,11 @@ export async function assertReady(run: Run, leadership: Leadership, hint: string
       failed('unsealed', `${peer.name} is ${state}`, 'All peers must be unsealed: fix it and resume.'),
     );
   const voters = sealed.length > 0 ? [] : await votersHealthy(run, leadership.session);
-  for (const { code, ok, finding, mend } of [...sealed, ...voters]) {
-    await run.record({ event: 'check', code, ok, finding, ...defined({ mend }) });
+  for (const finding of [...sealed, ...voters]) {
+    await run.record({ event: 'check', ...toCheckFields(finding) });
   }
   const accepted = acceptedIn(run.events);
-  const unfit = [...sealed, ...voters].filter(({ ok, code }) => !ok && !accepted.has(code));
+  const unfit = [...sealed, ...voters].filter(isErrorFinding).filter(({ code }) => !accepted.has(code));
   if (unfit.length === 0) return;
   await leadership.check(run);
   throw new QuorateError('preflight-failed', 'the cluster is not fit for the last call, which was not made', {

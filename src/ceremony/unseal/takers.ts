@@ -2,9 +2,9 @@ import { assertFault, QuorateError } from '../../core/errors.ts';
 import type { Peer } from '../../vault/peer.ts';
 import type { Run } from '../kind.ts';
 import { leadingServer } from '../leadership.ts';
-import { lookUntil } from '../look-until.ts';
 import { describeState, isOpen, isRemoved, type PeerSurvey, surveyCluster } from '../survey.ts';
 import type { Left, SealedPeer } from './target.ts';
+import { pollUntil } from '../../core/retry.ts';
 
 /**
  * Who is given shares. Each sealed peer of a cluster takes them for itself. In a namespace every peer passes them on to
@@ -67,7 +67,7 @@ export async function waitForFollowers(run: Run, timeout: number): Promise<reado
   if (!isOver(behind)) {
     const names = behind.map(({ peer }) => peer.name).join(', ');
     behind = await run.people.progress(`${names}: following the leader, which takes some seconds`, () =>
-      lookUntil(look, isOver, { within: timeout, every: POLL, signal: run.signal }),
+      pollUntil(look, isOver, { timeoutMs: timeout, intervalMs: POLL, signal: run.signal }),
     );
   }
   return behind.map((survey) => ({ peer: survey.peer.name, why: describeState(survey) }));

@@ -1,8 +1,8 @@
 import type { Peer, SealStatus } from '../../vault/peer.ts';
 import type { Run } from '../kind.ts';
-import { lookUntil } from '../look-until.ts';
 import { REMOVED, sealOf } from '../survey.ts';
 import { names, type Target, type Wants } from './target.ts';
+import { pollUntil } from '../../core/retry.ts';
 
 /** Milliseconds that a Raft peer may take to join once the first is unsealed; a slow disk may need them. */
 export const JOIN_TIMEOUT = 60_000;
@@ -121,6 +121,6 @@ async function pollSeal(
   wanted: (seal: SealStatus) => boolean,
 ): Promise<SealStatus | undefined> {
   const isWanted = (seal: SealStatus | undefined): boolean => seal !== undefined && wanted(seal);
-  const seal = await lookUntil(() => look(run, peer), isWanted, { within, every: POLL, signal: run.signal });
+  const seal = await pollUntil(() => look(run, peer), isWanted, { timeoutMs: within, intervalMs: POLL, signal: run.signal });
   return isWanted(seal) ? seal : undefined;
 }

@@ -11,6 +11,7 @@ import { oneHost, parseConnection, parseTarget, placesOf } from '../target.ts';
 import type { Connection } from '../connection.ts';
 import type { Databases, DatabaseTarget } from '../drivers/database.ts';
 import { authorityOption } from './options.ts';
+import { loadDatabaseDrivers } from '../drivers/load.ts';
 
 export const targetOption = {
   target: { value: 'URL', description: 'database address as seen from this machine, without credentials' },
@@ -110,7 +111,7 @@ async function verifiable(
   // Node's drivers bring authorities of their own.
   if (first === undefined) return place;
   if (target.engine !== 'postgresql') return { ...place, caFile: first };
-  const databases = await context.databases();
+  const databases = await loadDatabaseDrivers();
   for (const caFile of files) {
     const isTrusted = await vouched(databases, { ...place, caFile });
     if (isTrusted === true) return { ...place, caFile };

@@ -6,7 +6,7 @@ import { type DatabaseSession, type DatabaseTarget, quoting } from '../drivers/d
 import type { Expectation } from '../doctor/rights.ts';
 import type { Context } from '../../cli/context.ts';
 import { EXIT, isQuorateError, QuorateError } from '../../core/errors.ts';
-import { hasFault } from '../../core/finding.ts';
+import { hasFault, toFindingJson } from '../../core/finding.ts';
 import type { Secret } from '../../core/secret.ts';
 import { clusterOptions, loginOption } from '../../cli/cluster-options.ts';
 import { defineCommand, type OptionValues } from '../../cli/command.ts';
@@ -14,6 +14,7 @@ import { findingLines } from '../../cli/finding-lines.ts';
 import { logIn } from '../../cli/log-in.ts';
 import { readPassword, targetOfConnection, targetOption } from './database-target.ts';
 import { checkMount, checkRole, roleOptions, secondsOf } from './options.ts';
+import { loadDatabaseDrivers } from '../drivers/load.ts';
 
 const TEMPLATES = ['read-only', 'read-write', 'migration'] as const satisfies readonly Expectation[];
 
@@ -63,7 +64,7 @@ export const command = defineCommand({
     const { session: caller } = await logIn(context, values, { unchecked: true });
     const admin = await adminOf(context, values);
     try {
-      const databases = await context.databases();
+      const databases = await loadDatabaseDrivers();
       const { findings, droppable, target } = await context.output.progress('examining the role', () =>
         examineRole({
           ...{ caller, mount, role, databases, expectation, jobLength, logins, signal: context.signal },
@@ -73,7 +74,7 @@ export const command = defineCommand({
       );
       const isBad = hasFault(findings);
       const { paint } = context.output;
-      context.output.result({ role, findings }, () => [
+      context.output.result({ role, findings: findings.map(toFindingJson) }, () => [
         ...findingLines(findings, paint),
         '',
         isBad ? paint.bad(`${role} has faults.`) : paint.good(`${role} works as it should.`),
@@ -120,7 +121,7 @@ async function adminOf(context: Context, values: Values): Promise<Admin | undefi
   if (user === undefined) return undefined;
   const question = { question: `Password of ${user}`, instead: '--admin-password-file' };
   const password = await readPassword(context, values['admin-password-file'], question);
-  const databases = await context.databases();
+  const databases = await loadDatabaseDrivers();
   return { password, open: (target) => databases.open(target, user, password) };
 }
 

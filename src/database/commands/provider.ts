@@ -8,6 +8,7 @@ import type { FileKind } from '../output/job-files.ts';
 import { databaseProvider, type DatabaseSpec } from '../provider.ts';
 import { type PlaceValues, prepareProgram } from './find-place.ts';
 import { defaultMapping, namedMapping } from './options.ts';
+import { loadDatabaseDrivers } from '../drivers/load.ts';
 
 /** The options of `db exec`, or the settings of one `exec --db`. */
 export interface DatabaseOptions extends PlaceValues {
@@ -55,7 +56,7 @@ export async function prepareDatabase(
       file: file === undefined ? undefined : { kind: file as FileKind, folder: place.folder },
       async place() {
         const target = proveAt ?? (await place.target);
-        return target === undefined ? undefined : { target, databases: () => context.databases() };
+        return target === undefined ? undefined : { target, databases: loadDatabaseDrivers };
       },
     };
     return databaseProvider(spec, run);

@@ -13,6 +13,7 @@ import { type Rotated, rotateRoot } from '../root/rotate.ts';
 import { openSecondAdmin } from '../root/second-admin.ts';
 import { readPassword, targetOfConnection, targetOption } from './database-target.ts';
 import { checkMount, checkRole, roleOptions, secondsOf } from './options.ts';
+import { loadDatabaseDrivers } from '../drivers/load.ts';
 
 const options = {
   ...roleOptions,
@@ -90,7 +91,7 @@ export const command = defineCommand({
       }
       const role = await roleFor(context, caller, values, connection);
       const target = await targetOfConnection(context, connection, values, ca);
-      const databases = await context.databases();
+      const databases = await loadDatabaseDrivers();
       const oldFile = values['old-password-file'];
       const old =
         oldFile === undefined

@@ -14,6 +14,7 @@ import { defineCommand } from '../../cli/command.ts';
 import { logIn } from '../../cli/log-in.ts';
 import { lookForLeftovers, runSetup, type SetupTarget } from '../../cli/run-setup.ts';
 import { announceSetup } from '../../watch/commands/announce.ts';
+import { loadDatabaseDrivers } from '../drivers/load.ts';
 
 /** `quorate db setup FILE`: makes the server's database engine what a reviewed file says, or tells how it differs. */
 export const command = defineCommand({
@@ -84,7 +85,7 @@ export const command = defineCommand({
 });
 
 async function look(context: Context, { setup, ca }: LoadedSetup, password: Secret): Promise<void> {
-  const databases = await context.databases();
+  const databases = await loadDatabaseDrivers();
   const session = await databases
     .open(targetOf(setup, ca?.file), setup.connection.admin, password)
     .catch((error: unknown) => {

@@ -1,4 +1,4 @@
-import { fault, type Finding, ok, warning } from '../../core/finding.ts';
+import { fault, type Finding, ok, warning, namedCheck } from '../../core/finding.ts';
 import { isQuorateError } from '../../core/errors.ts';
 import { type DatabaseSession, quoting } from '../drivers/database.ts';
 import { keepsDefiners, OWN_GRANTEE } from '../mysql-accounts.ts';
@@ -72,7 +72,7 @@ async function brokenObjects(
   return rows.flatMap((row) => {
     const definer = String(row['definer']);
     const name = nameOf(definer);
-    const about = `definer "${String(row['place'])}.${String(row['name'])}"`;
+    const about = namedCheck('definer', `${String(row['place'])}.${String(row['name'])}`);
     const kind = String(row['kind']);
     const fix = `Create the ${kind} again with a permanent DEFINER, or with SQL SECURITY INVOKER.`;
     if (isAdmin && definer.includes('@') && !known.has(definer)) {

@@ -1,6 +1,6 @@
 import { type DatabaseSession, type Engine, quoting } from '../drivers/database.ts';
 import { escapeRegExp } from '../../core/escape-regexp.ts';
-import { fault, type Finding, ok, warning } from '../../core/finding.ts';
+import { fault, type Finding, ok, warning, namedCheck } from '../../core/finding.ts';
 import type { Connection } from '../connection.ts';
 import { findDefiners } from '../mysql-accounts.ts';
 import type { ListedLease } from '../lease.ts';
@@ -137,7 +137,7 @@ export function orphansAmong(
 export function judgeOrphans(orphans: readonly MadeUser[], { name }: Connection): readonly Finding[] {
   if (orphans.length === 0) return [ok('user', `every database user of the connection ${name} has a lease`)];
   return orphans.map((one) => {
-    const about = `user "${one.name}"`;
+    const about = namedCheck('user', one.name);
     const since = new Date(one.made * 1000).toISOString();
     const state = one.hasSession
       ? ', and somebody is logged in as it'

@@ -1,5 +1,5 @@
 import { isQuorateError } from '../../core/errors.ts';
-import { fault, type Finding, ok, warning } from '../../core/finding.ts';
+import { fault, type Finding, ok, warning, namedCheck } from '../../core/finding.ts';
 import { counted } from '../../core/layout.ts';
 import { type DatabaseSession, quoting } from '../drivers/database.ts';
 import { type Credential, issue, revoke } from '../lease.ts';
@@ -52,7 +52,7 @@ async function otherDatabases({ session, openOther }: ServerCheck): Promise<read
       if (schema === undefined) continue;
       findings.push(
         warning(
-          `other-database "${name}"`,
+          namedCheck('other-database', name),
           `it can create tables there too, in the schema ${schema}: the server cannot revoke a user that does`,
           `In ${name}: REVOKE CREATE ON SCHEMA ${quote(schema)} FROM PUBLIC; or REVOKE CONNECT ON DATABASE ${quote(name)} FROM PUBLIC.`,
         ),
@@ -80,7 +80,7 @@ async function blockedUsers({ session, pattern }: ServerCheck): Promise<readonly
       const things = counted(Number(row['things']), 'object', 'objects');
       const has = row['owns'] === true ? `owns ${things}` : `has rights on ${things}`;
       return fault(
-        `blocked-user "${name}"`,
+        namedCheck('blocked-user', name),
         `it ${has} in the database ${place}: the server cannot revoke it`,
         `In ${place}: REASSIGN OWNED BY ${quote(name)} TO the owner of its tables; DROP OWNED BY ${quote(name)}. Then quorate db revoke its lease.`,
       );
@@ -126,7 +126,7 @@ async function blindSpots(session: DatabaseSession): Promise<readonly Finding[]>
     const text = `it will not be able to read new tables that ${owner} creates there`;
     const { reader } = row;
     const readers = typeof reader === 'string' ? quote(reader) : 'PUBLIC';
-    return warning(`new-tables "${place}"`, text, defaults(owner, place, readers));
+    return warning(namedCheck('new-tables', place), text, defaults(owner, place, readers));
   });
 }
 
@@ -148,7 +148,7 @@ async function blindReaders(session: DatabaseSession): Promise<readonly Finding[
   return rows.map((row) => {
     const [place, reader, owner] = [String(row['place']), String(row['reader']), String(row['owner'])];
     const text = `${reader} reads tables there, but will not be able to read those that this role creates`;
-    return warning(`new-tables "${place}"`, text, defaults(owner, place, quote(reader)));
+    return warning(namedCheck('new-tables', place), text, defaults(owner, place, quote(reader)));
   });
 }
 

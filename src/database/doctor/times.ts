@@ -1,5 +1,5 @@
 import { showDuration } from '../../core/duration.ts';
-import { fault, type Finding, ok, warning } from '../../core/finding.ts';
+import { fault, type Finding, ok, warning, namedCheck } from '../../core/finding.ts';
 import { counted } from '../../core/layout.ts';
 import { isQuorateError } from '../../core/errors.ts';
 import type { CallOptions } from '../../vault/peer.ts';
@@ -136,7 +136,7 @@ export function judgeLogins(
     if (login === undefined) {
       return [warning('login-ttl', 'this login may not look up its own TTL, and credentials end with the login')];
     }
-    const about = login.name === undefined ? 'login-ttl' : `login-ttl "${login.name}"`;
+    const about = login.name === undefined ? 'login-ttl' : namedCheck('login-ttl', login.name);
     const life = showDuration(Math.floor(login.seconds === Infinity ? 0 : login.seconds));
     if (jobLength !== undefined && login.seconds + ROUNDING < jobLength) {
       const text = `the login ends after ${life}, a job takes ${showDuration(jobLength)}, and its credentials end with the login`;

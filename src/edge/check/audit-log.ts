@@ -2,6 +2,8 @@ import { assertFault } from '../../core/errors.ts';
 import { fault, type Finding, ok } from '../../core/finding.ts';
 import { describeGaps, type LogInput, readLogs, UNREADABLE_LOG_HINT } from '../../vault/audit/read.ts';
 
+const AUDIT_LOG_CHECK = { code: 'audit-log', subject: 'audit log' };
+
 /** Compares this machine's address with the one that the servers logged for `path`, which only this check has used. */
 export async function checkLoggedAddress(
   logs: readonly LogInput[],
@@ -14,18 +16,18 @@ export async function checkLoggedAddress(
       if (request.path === path) seen.add(request.remote_address ?? 'none');
     });
     const gaps = summaries.flatMap(describeGaps);
-    if (gaps.length > 0) return fault('audit log', gaps.join('. '), UNREADABLE_LOG_HINT);
+    if (gaps.length > 0) return fault(AUDIT_LOG_CHECK, gaps.join('. '), UNREADABLE_LOG_HINT);
   } catch (error) {
     assertFault(error);
-    return fault('audit log', error.message, error.hint ?? UNREADABLE_LOG_HINT);
+    return fault(AUDIT_LOG_CHECK, error.message, error.hint ?? UNREADABLE_LOG_HINT);
   }
   if (seen.size === 0) {
-    return fault('audit log', 'has no entry of this check', "Give the active node's current audit log.");
+    return fault(AUDIT_LOG_CHECK, 'has no entry of this check', "Give the active node's current audit log.");
   }
   const [first = ''] = seen;
-  if (seen.size === 1 && first === ownAddress) return ok('audit log', `has ${ownAddress} as the client's address`);
+  if (seen.size === 1 && first === ownAddress) return ok(AUDIT_LOG_CHECK, `has ${ownAddress} as the client's address`);
   return fault(
-    'audit log',
+    AUDIT_LOG_CHECK,
     `has ${[...seen].join(', ')} as the client's address, and this machine has ${ownAddress}`,
     "Check send-proxy-v2 in haproxy.cfg, and the listener's proxy_protocol_authorized_addrs.",
   );

@@ -12,6 +12,9 @@ import { describeReply, hasStatus } from './frontend-client.ts';
 import { type CheckContext, isOnProxy, type Route } from './input.ts';
 import { REGENERATE_HINT, type Report } from './report.ts';
 
+const CLIENT_ADDRESS_CHECK = { code: 'client-address', subject: 'client address' };
+const BOUND_TOKEN_CHECK = { code: 'bound-token', subject: 'bound token' };
+
 /** An address that no machine has (RFC 5737). */
 const FOREIGN_ADDRESS = '192.0.2.1';
 const TTL = '60s';
@@ -83,8 +86,8 @@ export async function checkBoundTokens(context: CheckContext, routes: readonly R
   }
   if (!isOnProxy(context)) return { findings };
   // Here the servers see the same address whether or not the proxy passes on the client's.
-  const isVacuous = ({ level, code }: Finding): boolean =>
-    level === 'ok' && ['client-address', 'audit-log'].includes(code);
+  const isVacuous = ({ severity, code }: Finding): boolean =>
+    severity === 'ok' && ['client-address', 'audit-log'].includes(code);
   return {
     findings: findings.filter((finding) => !isVacuous(finding)),
     untested: [
@@ -120,14 +123,14 @@ async function checkAddresses(
         ? "X-Forwarded-For in haproxy.cfg, and the listener's x_forwarded_for_authorized_addrs"
         : "send-proxy-v2 in haproxy.cfg, and the listener's proxy_protocol_authorized_addrs";
       const text = `a token bound to this machine's address, ${ownAddress}, does not work through ${route.client.name}: ${describeReply(reply)}`;
-      return [fault('client address', text, `Check ${settings}. Behind NAT, give the public address with --from.`)];
+      return [fault(CLIENT_ADDRESS_CHECK, text, `Check ${settings}. Behind NAT, give the public address with --from.`)];
     }),
   );
   const findings = rejections.flat();
   const isAddressSeen = findings.length === 0 && routes.length > 0;
   if (isAddressSeen) {
     const through = routes.length === 1 ? 'one frontend' : `${routes.length} frontends`;
-    findings.push(ok('client address', `the servers see ${ownAddress}, through ${through}`));
+    findings.push(ok(CLIENT_ADDRESS_CHECK, `the servers see ${ownAddress}, through ${through}`));
   }
   // Each refusal is an audit entry, so one route of each kind is enough.
   const samples = [false, true].flatMap(
@@ -137,13 +140,13 @@ async function checkAddresses(
     const reply = await lookUpToken(route, foreign);
     if (hasStatus(reply, 403)) continue;
     const text = `a token bound to another network is not refused through ${route.client.name}: ${describeReply(reply)}`;
-    return [...findings, fault('bound token', text, REGENERATE_HINT)];
+    return [...findings, fault(BOUND_TOKEN_CHECK, text, REGENERATE_HINT)];
   }
   return [
     ...findings,
     isAddressSeen && samples.length > 0
-      ? ok('bound token', 'a token bound to another network is refused')
-      : warning('bound token', 'cannot be tested until the errors above are fixed'),
+      ? ok(BOUND_TOKEN_CHECK, 'a token bound to another network is refused')
+      : warning(BOUND_TOKEN_CHECK, 'cannot be tested until the errors above are fixed'),
   ];
 }
 

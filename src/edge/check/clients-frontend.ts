@@ -14,6 +14,12 @@ import { REGENERATE_HINT, type Untested } from './report.ts';
 import { findProxyHost, findRoutingProblem, type RouteReport } from './tcp-frontends.ts';
 import { createUntrustedIdentity } from './untrusted-certificate.ts';
 
+const CLIENTS_FRONTEND_CHECK = { code: 'clients-frontend', subject: 'clients frontend' };
+const ALLOWED_PATHS_CHECK = { code: 'allowed-paths', subject: 'allowed paths' };
+const REFUSED_PATHS_CHECK = { code: 'refused-paths', subject: 'refused paths' };
+const CLIENT_CERTIFICATE_CHECK = { code: 'client-certificate', subject: 'client certificate' };
+const CERTIFICATE_HEADER_CHECK = { code: 'certificate-header', subject: 'certificate header' };
+
 /**
  * Both servers answer this query with 400 before they handle or audit the request. A probe therefore causes no failed
  * login, and no entry that `quorate watch` or CrowdSec would count.
@@ -50,21 +56,21 @@ export async function checkClientsFrontend(context: CheckContext, active: Peer):
       return { findings: [anonymous], untested: [skipFrontend(reason)], routes: [] };
     }
     const hint =
-      anonymous.level === 'fault'
+      anonymous.severity === 'error'
         ? REGENERATE_HINT
         : `Check that clients.authority issued the client certificate, that clients.certificate is for ${host}, and that the cluster's ca file includes its CA. ${REGENERATE_HINT}`;
-    return { findings: [anonymous, fault('clients frontend', first.message, hint)], routes: [] };
+    return { findings: [anonymous, fault(CLIENTS_FRONTEND_CHECK, first.message, hint)], routes: [] };
   }
   const problem = await findRoutingProblem(context, () => client.identify());
   if (problem !== undefined) {
     const hint = `If the other frontends work, check clients.proxy-certificate against proxies-authority, and servers-authority. ${REGENERATE_HINT}`;
-    return { findings: [anonymous, fault('clients frontend', problem, hint)], routes: [] };
+    return { findings: [anonymous, fault(CLIENTS_FRONTEND_CHECK, problem, hint)], routes: [] };
   }
   const allowlist = buildAllowlist(edge);
   return {
     findings: [
       anonymous,
-      ok('clients frontend', `reaches the active node with a client certificate, on port ${port}`),
+      ok(CLIENTS_FRONTEND_CHECK, `reaches the active node with a client certificate, on port ${port}`),
       await checkAllowedPaths(client, allowlist),
       await checkRefusedPaths(client, allowlist, edge.clients.paths),
       await checkCertificateHeader(client),
@@ -80,7 +86,7 @@ const skipFrontend = (reason: string): Untested => ({
 });
 
 async function checkStrangers(host: string, port: number): Promise<Finding> {
-  const about = 'client certificate';
+  const about = CLIENT_CERTIFICATE_CHECK;
   const greeting = await greets(host, port, { asks: true });
   if (greeting !== 'closes') {
     const text = greeting === 'greets' ? 'a client without one gets an answer' : `port ${port} does not answer`;
@@ -109,8 +115,8 @@ async function checkAllowedPaths(client: FrontendClient, { anyMethod, getOnly }:
     if (!passed) blocked.push(pattern);
   }
   return blocked.length === 0
-    ? ok('allowed paths', `the clients frontend forwards all ${counted(patterns.length, 'path', 'paths')}`)
-    : fault('allowed paths', `the clients frontend does not forward ${blocked.join(', ')}`, REGENERATE_HINT);
+    ? ok(ALLOWED_PATHS_CHECK, `the clients frontend forwards all ${counted(patterns.length, 'path', 'paths')}`)
+    : fault(ALLOWED_PATHS_CHECK, `the clients frontend does not forward ${blocked.join(', ')}`, REGENERATE_HINT);
 }
 
 async function checkRefusedPaths(
@@ -135,13 +141,13 @@ async function checkRefusedPaths(
     if (!isRefusedWith(reply, text)) passed.push(`${method} ${path}`);
   }
   return passed.length === 0
-    ? ok('refused paths', `the clients frontend refuses ${probes.length} samples of unlisted and ambiguous requests`)
-    : fault('refused paths', `the clients frontend does not refuse ${passed.join(', ')}`, REGENERATE_HINT);
+    ? ok(REFUSED_PATHS_CHECK, `the clients frontend refuses ${probes.length} samples of unlisted and ambiguous requests`)
+    : fault(REFUSED_PATHS_CHECK, `the clients frontend does not refuse ${passed.join(', ')}`, REGENERATE_HINT);
 }
 
 /** A server rejects a header that it cannot decode, so this request succeeds only if the header does not reach it. */
 async function checkCertificateHeader(client: FrontendClient): Promise<Finding> {
-  const about = 'certificate header';
+  const about = CERTIFICATE_HEADER_CHECK;
   const reply = await client.send('sys/leader', { headers: { 'Client-Cert': ':!:' } });
   return hasStatus(reply, 200)
     ? ok(about, "the servers do not use a client's own Client-Cert header")

@@ -1,4 +1,4 @@
-import { fault, type Finding, ok, warning } from '../../core/finding.ts';
+import { fault, type Finding, ok, warning, namedCheck } from '../../core/finding.ts';
 import { parseAddress } from '../../vault/address.ts';
 import { endpoint } from '../edge.ts';
 import { greets, reach } from '../reach.ts';
@@ -6,6 +6,8 @@ import { TRIAL_ADDRESS } from '../refused.ts';
 import { type CheckInput, isOnProxy } from './input.ts';
 import { REGENERATE_HINT, type Report } from './report.ts';
 import { findProxyHost } from './tcp-frontends.ts';
+
+const LISTED_ADDRESS_CHECK = { code: 'listed-address', subject: 'listed address' };
 
 /** Checks that this machine cannot connect to the servers directly. */
 export async function checkFirewall(input: CheckInput): Promise<Report> {
@@ -19,7 +21,7 @@ export async function checkFirewall(input: CheckInput): Promise<Report> {
   }
   const findings: Finding[] = [];
   for (const { peer, host, port, ownPort, clientsPort } of edge.frontends) {
-    const about = `server "${peer}"`;
+    const about = namedCheck('server', peer);
     const proxyPorts = edge.clients === undefined ? [port] : [port, clientsPort];
     const open: string[] = [];
     for (const one of [...proxyPorts, ownPort]) if ((await reach(host, one)).taken) open.push(endpoint(host, one));
@@ -40,7 +42,7 @@ export async function checkFirewall(input: CheckInput): Promise<Report> {
 export async function checkBlocklist(input: CheckInput): Promise<Report> {
   const { edge, ownAddress, session } = input;
   if (!edge.refuses) return { findings: [] };
-  const about = 'listed address';
+  const about = LISTED_ADDRESS_CHECK;
   if (!isOnProxy(input) && !ownAddress.startsWith('127.')) {
     const hint = 'Run the check also on a proxy.';
     return {

@@ -1,5 +1,5 @@
 import { sameField } from '../../core/documents/difference.ts';
-import { fault, type Finding, ok, warning } from '../../core/finding.ts';
+import { fault, type Finding, ok, warning, type CheckId } from '../../core/finding.ts';
 import { keysIn, type Members, payloadOf } from '../../vault/responses.ts';
 import { cleanText } from '../../vault/wording.ts';
 import { trimStar } from '../allowlist.ts';
@@ -7,6 +7,10 @@ import { EXEMPT_PATHS, quotaWrites } from '../quotas.ts';
 import { CAPABILITIES_HINT } from './bound-tokens.ts';
 import type { CheckContext } from './input.ts';
 import type { Report } from './report.ts';
+
+const OTHER_QUOTAS_CHECK = { code: 'other-quotas', subject: 'other quotas' };
+const RATE_LIMIT_CHECK = { code: 'rate-limit', subject: 'rate limit' };
+const HEALTH_CHECKS_CHECK = { code: 'health-checks', subject: 'health checks' };
 
 const QUOTAS_PATH = 'sys/quotas/rate-limit';
 const PLAN_HINT = 'Apply quotas.yaml, which quorate deploy haproxy prints.';
@@ -19,7 +23,7 @@ export async function checkQuotas({ edge, send }: CheckContext): Promise<Report>
   for (const { path, data } of writes) {
     const reply = await send('GET', path);
     const isConfig = path === 'sys/quotas/config';
-    const about = isConfig ? 'health checks' : `rate limit "${path.slice(path.lastIndexOf('/') + 1)}"`;
+    const about = isConfig ? HEALTH_CHECKS_CHECK : { code: 'rate-limit', subject: `rate limit "${path.slice(path.lastIndexOf('/') + 1)}"` };
     if (reply.status === 404) findings.push(fault(about, 'is not there', PLAN_HINT));
     else if (reply.status !== 200) {
       findings.push(fault(about, `cannot be read (status ${reply.status})`, CAPABILITIES_HINT));
@@ -33,7 +37,7 @@ export async function checkQuotas({ edge, send }: CheckContext): Promise<Report>
   if (others.length > 0) {
     const hint = 'Compare their rates with quotas.yaml, or delete them.';
     findings.push(
-      warning('other quotas', `${cleanText(others.join(', '))}: each replaces the generated limit on its path`, hint),
+      warning(OTHER_QUOTAS_CHECK, `${cleanText(others.join(', '))}: each replaces the generated limit on its path`, hint),
     );
   }
   const isListed = list.status === 200 || list.status === 404;
@@ -45,7 +49,7 @@ export async function checkQuotas({ edge, send }: CheckContext): Promise<Report>
 }
 
 function checkExemptions(
-  about: string,
+  about: CheckId,
   { rate_limit_exempt_paths: listed }: Members,
   limited: readonly string[],
 ): Finding {
@@ -59,12 +63,12 @@ function checkExemptions(
     limited.some((one) => path.startsWith(one) || (path.endsWith('*') && one.startsWith(trimStar(path)))),
   );
   if (unlimited.length > 0)
-    return fault('rate limit', `does not apply to ${unlimited.join(', ')}, which is exempt`, PLAN_HINT);
+    return fault(RATE_LIMIT_CHECK, `does not apply to ${unlimited.join(', ')}, which is exempt`, PLAN_HINT);
   if (others.length > 0) return warning(about, `rate limits also exempt ${others.join(', ')}`, PLAN_HINT);
   return ok(about, 'are not counted by rate limits');
 }
 
-function checkQuota(about: string, expected: Members, actual: Members): Finding {
+function checkQuota(about: CheckId, expected: Members, actual: Members): Finding {
   const describe = ({ rate, interval }: Members): string =>
     `${String(rate)} requests in ${Number.parseInt(String(interval), 10)} s`;
   const perSecond = ({ rate, interval }: Members): number => Number(rate) / Number.parseInt(String(interval), 10);

@@ -1,11 +1,13 @@
 import { assertFault, QuorateError } from '../../core/errors.ts';
-import { fault, type Finding, ok } from '../../core/finding.ts';
+import { fault, type Finding, ok, namedCheck } from '../../core/finding.ts';
 import { parseAddress } from '../../vault/address.ts';
 import type { Peer, Reply } from '../../vault/peer.ts';
 import { type Edge, endpoint } from '../edge.ts';
 import { describeReply, type FrontendClient, type Responder } from './frontend-client.ts';
 import type { CheckContext, Route } from './input.ts';
 import { REGENERATE_HINT, type Report } from './report.ts';
+
+const LEADER_FRONTEND_CHECK = { code: 'leader-frontend', subject: 'leader frontend' };
 
 /** A backend that also has standbys in rotation gives one of them to at least one of these requests. */
 const MAX_ACTIVE_SAMPLES = 3;
@@ -20,7 +22,7 @@ export async function checkPeerFrontends(context: CheckContext): Promise<RouteRe
   const findings: Finding[] = [];
   const reached: (Responder & { readonly expected: Peer; readonly client: FrontendClient })[] = [];
   for (const peer of peers) {
-    const about = `frontend "${peer.name}"`;
+    const about = namedCheck('frontend', peer.name);
     const client = connect({ ...peer.settings, name: `the frontend of ${peer.name}` });
     const responder = await client.identify();
     if (typeof responder === 'string') {
@@ -107,9 +109,9 @@ export async function checkLeaderFrontend(context: CheckContext, active: Peer): 
     client.close();
     return client.identify();
   });
-  if (problem !== undefined) return { findings: [fault('leader frontend', problem, REGENERATE_HINT)], routes: [] };
+  if (problem !== undefined) return { findings: [fault(LEADER_FRONTEND_CHECK, problem, REGENERATE_HINT)], routes: [] };
   return {
-    findings: [ok('leader frontend', `reaches the active node, on port ${edge.leaderPort}`)],
+    findings: [ok(LEADER_FRONTEND_CHECK, `reaches the active node, on port ${edge.leaderPort}`)],
     routes: [{ client, reachesActive: true, terminatesTls: false }],
   };
 }

@@ -8,7 +8,7 @@ import type { Paint } from '../../cli/terminal/terminal.ts';
 import type { ClusterConfig } from '../../config/config.ts';
 import { EXIT, QuorateError } from '../../core/errors.ts';
 import { fileError } from '../../core/files/file-faults.ts';
-import { type Finding, hasFault } from '../../core/finding.ts';
+import { type Finding, hasFault, toFindingJson } from '../../core/finding.ts';
 import { counted, hangingLines, wrapLines } from '../../core/layout.ts';
 import { parseAddress } from '../../vault/address.ts';
 import { openNamedLogs, STANDARD_INPUT } from '../../vault/audit/read.ts';
@@ -79,7 +79,7 @@ export const command = defineCommand({
         here.close();
       });
     const { paint } = context.output;
-    context.output.result({ cluster: name, findings, untested, requests }, () =>
+    context.output.result({ cluster: name, findings: findings.map(toFindingJson), untested, requests }, () =>
       reportLines(name, findings, untested, paint),
     );
     return hasFault(findings) ? EXIT.unverified : EXIT.done;
@@ -110,12 +110,12 @@ function reportLines(
   paint: Paint,
 ): readonly string[] {
   // The JSON keeps the released warnings about skipped tests. Here they would appear twice.
-  const shown = findings.filter(({ level, code }) => level !== 'warning' || !untested.some((one) => one.code === code));
-  const count = (level: Finding['level']): number => shown.filter((finding) => finding.level === level).length;
+  const shown = findings.filter(({ severity, code }) => severity !== 'warning' || !untested.some((one) => one.code === code));
+  const count = (severity: Finding['severity']): number => shown.filter((finding) => finding.severity === severity).length;
   const isBad = hasFault(findings);
   const counts = [
     `${count('ok')} passed`,
-    `${count('fault')} failed`,
+    `${count('error')} failed`,
     ...(count('warning') === 0 ? [] : [counted(count('warning'), 'warning', 'warnings')]),
     `${untested.length} untested`,
   ];

@@ -9,11 +9,13 @@ import { parseDuration } from '../../core/duration.ts';
 import { EXIT, isQuorateError, QuorateError } from '../../core/errors.ts';
 import { readBounded, readText, replaceFile } from '../../core/files/files.ts';
 import { makeFolder } from '../../core/files/make-folder.ts';
-import { fault, type Finding, hasFault, ok } from '../../core/finding.ts';
+import { fault, type Finding, hasFault, ok, toFindingJson } from '../../core/finding.ts';
 import type { EdgeConfig } from '../../config/edge.ts';
 import { readList } from '../lists.ts';
 import { readRefused, refresh, REFUSED_FILE, refusedText, type Source } from '../refused.ts';
 import { replaceMap } from '../runtime.ts';
+
+const HAPROXY_CHECK = { code: 'haproxy', subject: 'HAProxy' };
 
 const SOCKET = '/run/haproxy/admin.sock';
 const LARGEST_LIST = 64 << 20;
@@ -55,7 +57,7 @@ export const command = defineCommand({
     await replaceFile(file, text);
     const all = [...findings, await handOver(context, values.socket ?? SOCKET, file, text)];
     const { paint } = context.output;
-    context.output.result({ cluster: name, file, findings: all }, () => findingLines(all, paint));
+    context.output.result({ cluster: name, file, findings: all.map(toFindingJson) }, () => findingLines(all, paint));
     return hasFault(all) ? EXIT.unverified : EXIT.done;
   },
 });
@@ -63,10 +65,10 @@ export const command = defineCommand({
 async function handOver({ output }: Context, socket: string, file: string, text: string): Promise<Finding> {
   try {
     await output.progress('handing them to HAProxy', () => replaceMap(socket, file, text));
-    return ok('HAProxy', 'refuses them from now on');
+    return ok(HAPROXY_CHECK, 'refuses them from now on');
   } catch (error) {
     if (!isQuorateError(error)) throw error;
-    return fault('HAProxy', `${error.message}: it takes ${file} when it starts`, error.hint);
+    return fault(HAPROXY_CHECK, `${error.message}: it takes ${file} when it starts`, error.hint);
   }
 }
 

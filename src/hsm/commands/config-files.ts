@@ -7,6 +7,7 @@ import { readText } from '../../core/files/files.ts';
 import type { ServerUser } from '../access.ts';
 import type { SealTools } from '../seal-token.ts';
 import { readServerConfig, type ServerConfig } from '../server-config.ts';
+import { createPkcs11Opener } from '../cli/open-pkcs11.ts';
 
 /** A server's logins, and what changes how Node runs, are no business of a plugin or a library that is tried. */
 const KEPT_BACK = /^(?:VAULT|BAO)_(?!HSM_).*(?:TOKEN|SECRET|PASSWORD)|^NODE_/;
@@ -60,5 +61,5 @@ export function serverEnvironment({ cwd, env }: Context, credentials: string | u
  */
 export const sealTools = (context: Context, env: Environment, user?: ServerUser): SealTools => ({
   env,
-  open: (path, options) => context.openPkcs11(path, { env, ...defined({ user }), ...options }),
+  open: (path, options) => createPkcs11Opener(context)(path, { env, ...defined({ user }), ...options }),
 });

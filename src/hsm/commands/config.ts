@@ -8,7 +8,7 @@ import { fileError } from '../../core/files/file-faults.ts';
 import { readBounded, writeExclusive } from '../../core/files/files.ts';
 import { checkConfig } from '../check-config.ts';
 import { parseKeyId } from '../seal-keys.ts';
-import { hasFault } from '../../core/finding.ts';
+import { hasFault, toFindingJson } from '../../core/finding.ts';
 import { type PinPlace, type SealToken, sealStanza, type Server, SERVERS } from '../stanza.ts';
 import { PLUGIN_FILE, pluginStanza } from '../kms/install.ts';
 import type { TokenChoice } from '../pkcs11/token.ts';
@@ -98,7 +98,7 @@ async function check(context: Context, values: Values, path: string): Promise<Ex
   const server = serverOf(values);
   const config = await readServerFiles(context, path);
   const { findings } = checkConfig(config, server, NO_ENVIRONMENT, { isEnvironmentKnown: false });
-  context.output.result({ findings }, () => findingLines(findings, context.output.paint));
+  context.output.result({ findings: findings.map(toFindingJson) }, () => findingLines(findings, context.output.paint));
   return hasFault(findings) ? EXIT.unverified : EXIT.done;
 }
 

@@ -6,7 +6,7 @@ import { type ServerUser, userOf } from '../access.ts';
 import { checkConfig, overridingVariables, OWN_PLUGIN, type SealFound, settingsOf } from '../check-config.ts';
 import { examinePluginFile, examineRunning, MIGRATION, tryPlugin } from '../examine-plugin.ts';
 import { examineToken, type ExamineTools } from '../examine-token.ts';
-import { type Finding, hasFault, ok, warning } from '../../core/finding.ts';
+import { type Finding, hasFault, ok, warning, toFindingJson } from '../../core/finding.ts';
 import { environmentOf, type ServerConfig, serverSeal } from '../server-config.ts';
 import { type Server, SERVERS } from '../stanza.ts';
 import { readStoredSeal, type StoredSeal } from '../stored-seal.ts';
@@ -14,6 +14,8 @@ import { environmentSettings, type SealSettings } from '../kms/configuration.ts'
 import { defineCommand } from '../../cli/command.ts';
 import { findingLines } from '../../cli/finding-lines.ts';
 import { readServerFiles, sealTools, serverEnvironment } from './config-files.ts';
+
+const STORED_KEYS_CHECK = { code: 'stored-keys', subject: 'stored keys' };
 
 /** ms for a library to start: the plugin gives it no more. */
 const OPEN_TIMEOUT = 10_000;
@@ -93,11 +95,11 @@ export const command = defineCommand({
     if (isAlternative && opening === 0) spared.clear();
     // To this seal, or away from it to unseal shares.
     const migrates =
-      findings.some(({ about }) => about === MIGRATION) ||
+      findings.some(({ code }) => code === MIGRATION) ||
       (found.length > 0 && found.every(({ seal }) => seal.disabled));
     const opens = !migrates && !hasFault(findings.filter((one) => !spared.has(one)));
     const { paint } = context.output;
-    context.output.result({ findings, opens }, () => [
+    context.output.result({ findings: findings.map(toFindingJson), opens }, () => [
       ...findingLines(findings, paint),
       '',
       !hasFault(findings)
@@ -190,7 +192,7 @@ async function examineSeal(
     // The plugin would be the second to try a wrong PIN.
     findings.push(
       warning(
-        'stored keys',
+        STORED_KEYS_CHECK,
         'not known whether the other tokens open what the server has stored: the plugin is not started with a wrong PIN',
         'Correct the PIN, and run this again before you restart the server.',
       ),
@@ -214,7 +216,7 @@ function withoutSeal({ output }: Context, { hasStorage }: ServerConfig, path: st
     });
   }
   const findings = [ok('seal', 'no HSM: this server is unsealed with Shamir shares')];
-  output.result({ findings, opens: null }, () => [
+  output.result({ findings: findings.map(toFindingJson), opens: null }, () => [
     ...findingLines(findings, output.paint),
     '',
     'To seal it with an HSM: quorate hsm config',
@@ -223,7 +225,7 @@ function withoutSeal({ output }: Context, { hasStorage }: ServerConfig, path: st
 }
 
 /** Whether a token may have counted a wrong PIN. */
-const isOfPin = ({ text }: Finding): boolean => /\[pin-[a-z-]+\]$/.test(text);
+const isOfPin = ({ message: text }: Finding): boolean => /\[pin-[a-z-]+\]$/.test(text);
 
 function loneToken({ tokens, threshold }: SealSettings): Finding[] {
   if (tokens.length === 1) {

@@ -5,7 +5,8 @@ import { defineCommand } from '../../cli/command.ts';
 import type { RemoteLibrary } from '../pkcs11/remote.ts';
 import type { Token, TokenChoice } from '../pkcs11/token.ts';
 import { askPin, openModule, readPinFile, tokenChoice, tokenOptions } from './opening.ts';
-import { printable, shellWord, shownSlot } from './words.ts';
+import { printable, shownSlot } from './words.ts';
+import { quoteShellWord } from '../../core/shell-word.ts';
 
 /** `quorate hsm init`: gives a token its label and its PINs; what was on it is lost. */
 export const command = defineCommand({
@@ -55,7 +56,7 @@ export const command = defineCommand({
         `${context.output.paint.good('ok')}    token "${made.label}"   serial ${printable(made.serial)}   slot ${shownSlot(made.slot)}`,
         'Keep both PINs, in different places.',
         "Only the security officer's PIN can unlock the user's.",
-        `Next: quorate hsm keygen --token ${shellWord(made.label)} --label NAME`,
+        `Next: quorate hsm keygen --token ${quoteShellWord(made.label)} --label NAME`,
       ]);
     } finally {
       so.wipe();

@@ -5,7 +5,8 @@ import { generateTriedKey } from '../keygen.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { tokenOptions, withLogin } from './opening.ts';
 import { loginOptions } from './pin-options.ts';
-import { keyJson, shellWord } from './words.ts';
+import { keyJson } from './words.ts';
+import { quoteShellWord } from '../../core/shell-word.ts';
 
 const DEFAULT_BITS = { aes: '256', rsa: '3072' } as const;
 const BITS = { aes: ['128', '192', '256'], rsa: ['2048', '3072', '4096'] } as const;
@@ -52,7 +53,7 @@ export const command = defineCommand({
         '      It encrypts and decrypts, and cannot be extracted from the token.',
         ...(hash === '' ? [] : [`      ${paint.warn('note')}  this token only supports RSA-OAEP with SHA-1`]),
         ...key.faults.map(({ text }) => `      ${paint.warn('note')}  ${text}`),
-        `Next: quorate hsm test --token ${shellWord(token.label)} --key ${shellWord(key.label)}${hash}`,
+        `Next: quorate hsm test --token ${quoteShellWord(token.label)} --key ${quoteShellWord(key.label)}${hash}`,
       ]);
     });
     return undefined;

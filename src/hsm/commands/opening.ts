@@ -13,6 +13,7 @@ import type { RemoteLibrary } from '../pkcs11/remote.ts';
 import { parseSlot, type Token, type TokenChoice } from '../pkcs11/token.ts';
 import type { RemoteSession } from '../pkcs11/wire.ts';
 import type { PinValues } from './pin-options.ts';
+import { createPkcs11Opener } from '../cli/open-pkcs11.ts';
 
 export const moduleOptions = {
   module: { value: 'FILE', description: 'the PKCS#11 library of the HSM (default: QUORATE_PKCS11_MODULE)' },
@@ -52,7 +53,7 @@ export async function openModule(context: Context, values: ModuleValues): Promis
   const timeout = values.timeout ?? '60';
   if (!/^[1-9]\d{0,3}$/.test(timeout)) throw new QuorateError('usage', '--timeout takes a number of seconds');
   const path = named.includes('/') ? resolve(context.cwd, named) : named;
-  return context.openPkcs11(path, { timeout: Number(timeout) * 1000 });
+  return createPkcs11Opener(context)(path, { timeout: Number(timeout) * 1000 });
 }
 
 /** The token that the options name. @throws QuorateError `usage`. */

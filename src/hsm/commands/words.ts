@@ -22,8 +22,3 @@ export function keyJson({ label, id, type, key, publicKey, mechanisms, faults }:
     faults,
   };
 }
-
-/** A word of a command line that people copy into a shell. */
-export function shellWord(text: string): string {
-  return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${printable(text).replaceAll("'", "'\\''")}'`;
-}

@@ -11,6 +11,7 @@ import type { ScenarioOptions, ScenarioResult } from '../scenario/scenario.ts';
 import type { MadeUpSeal } from '../seal.ts';
 import { ceremonyTools, quorateBuild } from '../../ceremony/commands/ceremony-setting.ts';
 import { defineCommand } from '../../cli/command.ts';
+import { createPkcs11Opener } from '../../hsm/cli/open-pkcs11.ts';
 
 /** `quorate rehearse`: a script, a wallet or database credentials, on temporary servers on this machine. */
 export const command = defineCommand({
@@ -246,7 +247,7 @@ function sealMaker(context: Context, kind: string): (folder: string) => Promise<
       });
     }
     return makeSeal(kind === 'pkcs11' ? 'pkcs11' : '2-of-3', folder, {
-      open: context.openPkcs11,
+      open: createPkcs11Opener(context),
       module: softHsm.path,
       install: async (plugins) => pluginStanza(await installPlugin({ folder: plugins, node: process.execPath })),
     });

@@ -21,7 +21,7 @@ it('shows whose certificate a plan lets in, and its fingerprint as openssl print
   if (session === undefined) throw new Error('there is no server');
   const findings = await planFindings(session, [{ action: 'write', path: 'auth/cert/certs/erin', data }]);
 
-  const shown = findings.map(({ finding }) => finding).join('\n');
+  const shown = findings.map(({ message }) => message).join('\n');
   expect(shown).toContain('certificate of O=Example, CN=erin, valid until ');
   expect(shown).not.toContain('not shown');
   expect(shown.replaceAll(/[^0-9A-Z:=]/g, '')).toContain(printed.trim().replace(/^.*=/, ''));

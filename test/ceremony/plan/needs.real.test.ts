@@ -39,7 +39,7 @@ describe(`a plan on ${SERVER}`, () => {
     });
 
     const faults = async (...plan: Plan): Promise<readonly string[]> =>
-      (await planFindings(session, plan)).flatMap(({ ok, finding }) => (ok ? [] : [finding]));
+      (await planFindings(session, plan)).flatMap(({ severity, message }) => (severity === 'error' ? [message] : []));
 
     it.each([
       ['no auth method is enabled', [write('auth/github/config', { organization: 'x' })]],

@@ -85,6 +85,6 @@ export async function makeSignedFolder(): Promise<SignedFolder> {
     },
     verify,
     failures: async (folder, more) =>
-      (await verify(folder, more)).findings.filter(({ outcome }) => outcome === 'fail').map(({ about }) => about),
+      (await verify(folder, more)).findings.filter(({ severity }) => severity === 'error').map(({ subject }) => subject),
   };
 }

@@ -14,7 +14,7 @@ afterAll(() => {
 describe('a good folder', () => {
   test('is verified, with the keys that the checker brings', async () => {
     const result = await verify(made, { require: ['administrator', 'witness'], head });
-    expect(result.findings.filter(({ outcome }) => outcome !== 'ok')).toEqual([]);
+    expect(result.findings.filter(({ severity }) => severity !== 'ok')).toEqual([]);
     expect(result).toMatchObject({ ok: true, rehearsal: false, head, events: 6 });
     expect(result.ceremony).toMatchObject({ id: opened.id, cluster: opened.cluster });
     expect(result.signers.map(({ name, signature, key }) => [name, signature, key])).toEqual([
@@ -27,8 +27,8 @@ describe('a good folder', () => {
   test('without keys it is unchecked, and so not verified', async () => {
     const result = await verify(made, { allowedSigners: undefined });
     expect(result.ok).toBe(false);
-    expect(result.findings.filter(({ outcome }) => outcome === 'fail')).toEqual([]);
-    expect(result.findings.some(({ outcome }) => outcome === 'unchecked')).toBe(true);
+    expect(result.findings.filter(({ severity }) => severity === 'error')).toEqual([]);
+    expect(result.findings.some(({ severity }) => severity === 'unchecked')).toBe(true);
     expect(result.signers.map(({ signature }) => signature)).toEqual(['unchecked', 'unchecked', 'missing']);
   });
 
@@ -76,7 +76,7 @@ describe('keys that do not last', () => {
     writeFileSync(revokedKeys, `${ada.line}\n`);
     const result = await verify(made, { revokedKeys });
     expect(result.signers.map(({ signature }) => signature)).toEqual(['invalid', 'signed', 'missing']);
-    expect(result.findings.find(({ outcome }) => outcome === 'fail')?.text).toContain('REVOKED');
+    expect(result.findings.find(({ severity }) => severity === 'error')?.message).toContain('REVOKED');
     const krl = join(base, 'krl');
     execFileSync('ssh-keygen', ['-q', '-k', '-f', krl, `${dana.file}.pub`]);
     expect(await failures(made, { revokedKeys: krl })).toEqual(['signatures']);
@@ -186,23 +186,23 @@ describe('a harmed folder', () => {
     writeFileSync(join(folder, 'CHECK.txt'), 'echo Good\n');
     const files = ['CHECK.txt', 'record.jsonl', 'report.html', 'roster.yaml', 'shares/zoë.asc'];
     writeFileSync(join(folder, 'SHA256SUMS'), execFileSync('sha256sum', files, { cwd: folder }));
-    const notes = (await verify(folder)).findings.filter(({ outcome }) => outcome === 'note');
-    expect(notes.map(({ text }) => text)).toEqual([expect.stringMatching(/^CHECK\.txt is not what/)]);
+    const notes = (await verify(folder)).findings.filter(({ severity }) => severity === 'note');
+    expect(notes.map(({ message }) => message)).toEqual([expect.stringMatching(/^CHECK\.txt is not what/)]);
   });
 
   test('a record that was changed after it was signed is not blamed on the keys', async () => {
     const folder = copy('changed-since');
     const path = join(folder, 'record.jsonl');
     writeFileSync(path, readFileSync(path, 'utf8').replace('Zoë', 'Zoe'));
-    const dana = (await verify(folder)).findings.find(({ text }) => text.startsWith('Dana Example'));
-    expect(dana?.text).toContain('the key is theirs');
+    const dana = (await verify(folder)).findings.find(({ message }) => message.startsWith('Dana Example'));
+    expect(dana?.message).toContain('the key is theirs');
   });
 
   test('files that came later, and a report that was changed, are pointed out', async () => {
     const folder = copy('later');
     writeFileSync(join(folder, 'extra.txt'), 'x');
     expect(await verify(folder)).toMatchObject({ ok: true });
-    expect((await verify(folder)).findings.map(({ outcome }) => outcome)).toContain('note');
+    expect((await verify(folder)).findings.map(({ severity }) => severity)).toContain('note');
     writeFileSync(join(folder, 'report.html'), '<p>all is well');
     expect(await failures(folder)).toEqual(['outputs']);
   });

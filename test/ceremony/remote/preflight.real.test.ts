@@ -1,7 +1,6 @@
 import { cp, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { Finding } from '../../../src/ceremony/findings.ts';
 import { TICKET_ROLE } from '../../../src/ceremony/remote/ticket-role.ts';
 import { loadRoster } from '../../../src/ceremony/roster/roster.ts';
 import type { Roster } from '../../../src/ceremony/roster/schema.ts';
@@ -14,6 +13,14 @@ import { at } from '../../support/http.ts';
 import { type Ended, errorCode, quorate } from '../../support/quorate.ts';
 import { FLAVOUR } from '../../support/server.ts';
 import { asks, typeQuorate } from '../../support/typing.ts';
+
+/** A finding in the JSON output of `ceremony check`. */
+interface Finding {
+  readonly code: string;
+  readonly ok: boolean;
+  readonly finding: string;
+  readonly notice?: true;
+}
 
 const QUESTION = asks('Do they have logins');
 const ROLE = 'auth/approle/role/ceremony';

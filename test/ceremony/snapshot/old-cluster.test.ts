@@ -27,20 +27,20 @@ describe('checkOldCluster', () => {
     const file = snapshot([`127.0.0.1:${raftPort}`], [address]);
     const findings = [await check(file, {}), await check(file, { address })];
     server.close();
-    expect(findings).toMatchObject([{ code: 'old-cluster', ok: false }, { ok: true }]);
+    expect(findings).toMatchObject([{ code: 'old-cluster', severity: 'error' }, { severity: 'ok' }]);
   });
 
   it('does not take servers for stopped that lie behind a proxy', async () => {
     const finding = await check(snapshot(['old.example:8201']), { settings: { proxy: {} } });
-    expect(finding).toMatchObject({ code: 'old-cluster-unknown', ok: false });
+    expect(finding).toMatchObject({ code: 'old-cluster-unknown', severity: 'error' });
   });
 
   it('does not take a pod for the old pod of the same name, which may be in another Kubernetes cluster', async () => {
     const finding = await check(snapshot(['vault-0.vault-internal:8201']), { settings: { pod: {} } });
-    expect(finding).toMatchObject({ code: 'old-cluster-unknown', ok: false });
+    expect(finding).toMatchObject({ code: 'old-cluster-unknown', severity: 'error' });
   });
 
   it('takes a host for stopped whose server answers without data', async () => {
-    expect(await check(snapshot(['vault-0.example:8201']), { settings: { proxy: {} } })).toMatchObject({ ok: true });
+    expect(await check(snapshot(['vault-0.example:8201']), { settings: { proxy: {} } })).toMatchObject({ severity: 'ok' });
   });
 });

@@ -1,7 +1,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import type { Finding } from '../../../src/core/finding.ts';
+import type { FindingJson } from '../../../src/core/finding.ts';
 import { sharedBroker } from '../../support/broker.ts';
 import { startDatabaseProxy } from '../../support/database-proxy.ts';
 import { ADMIN, doctorFor } from '../../support/doctor.ts';
@@ -140,7 +140,7 @@ describe.each(['postgresql', 'mariadb'] as const)('db doctor on %s', (engine) =>
       : `SELECT 1 AS one FROM information_schema.processlist WHERE user = '${busy}'`;
     await waitUntil('somebody is logged in', async () => (await database.sql(sessions)).length > 0);
     const living = await shared().runHere(['db', 'doctor', 'read', ...ADMIN, '--format', 'json'], shared().root);
-    const { findings } = JSON.parse(living.stdout) as { findings: Finding[] };
+    const { findings } = JSON.parse(living.stdout) as { findings: FindingJson[] };
     const found = findings.filter(({ code }) => code === 'user').map(({ about, level }) => `${level} ${about}`);
     expect(found.sort()).toEqual([`fault user "${orphan}"`, `fault user "${busy}"`].sort());
     expect(findings.find(({ about }) => about.includes(busy))?.text).toContain('somebody is logged in');

@@ -2,7 +2,7 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { MongoClient } from 'mongodb';
 import { expect, it } from 'vitest';
-import type { Finding } from '../../../src/core/finding.ts';
+import type { FindingJson } from '../../../src/core/finding.ts';
 import { sharedBroker } from '../../support/broker.ts';
 import { callPeer } from '../../support/cluster.ts';
 import { credentialOf } from '../../support/credential.ts';
@@ -14,15 +14,15 @@ import { errorCode } from '../../support/quorate.ts';
 
 describeOn('vault').skipIf(mongod === undefined)('MongoDB with HashiCorp Vault', () => {
   const shared = sharedBroker({ engine: 'mongodb', tls: 'verify-full' });
-  const doctor = async (role: string, expected: string): Promise<readonly Finding[]> => {
+  const doctor = async (role: string, expected: string): Promise<readonly FindingJson[]> => {
     const { runHere, folder, database, root } = shared();
     await writeFile(join(folder, 'root.password'), database.root.password, { mode: 0o600 });
     const ended = await runHere(['db', 'doctor', role, '--expect', expected, ...ADMIN, '--format', 'json'], root);
-    const { findings } = JSON.parse(ended.stdout || '{}') as { readonly findings?: readonly Finding[] };
+    const { findings } = JSON.parse(ended.stdout || '{}') as { readonly findings?: readonly FindingJson[] };
     if (findings === undefined) throw new Error(ended.stderr);
     return findings;
   };
-  const bad = (findings: readonly Finding[]): readonly string[] =>
+  const bad = (findings: readonly FindingJson[]): readonly string[] =>
     findings.filter(({ level }) => level !== 'ok').map(({ level, code }) => `${level} ${code}`);
 
   it('is set up, and found as it was set up', async () => {

@@ -1,12 +1,13 @@
 import { describe, expect, it } from 'vitest';
 import { judgeLeases, judgeLogins, judgeTimes } from '../../../src/database/doctor/times.ts';
+import { type Finding, toFindingJson } from '../../../src/core/finding.ts';
 
 const lease = (ttl: number) => ({
   ...{ id: 'database/creds/a/b', issued: '2027-01-12T10:04:31Z', renewed: undefined, ttl, renewable: true },
   ...{ role: 'a', stuck: ttl < 0 },
 });
-const codes = (findings: readonly { level: string; code: string }[]): string[] =>
-  findings.map(({ level, code }) => `${level} ${code}`);
+const codes = (findings: readonly Finding[]): string[] =>
+  findings.map(toFindingJson).map(({ level, code }) => `${level} ${code}`);
 
 describe("a role's times", () => {
   it.each([
@@ -37,7 +38,7 @@ describe('leases', () => {
 
 const times = { defaultTtl: 900, maxTtl: 28_800 };
 const loginCodes = (...args: Parameters<typeof judgeLogins>): string[] =>
-  judgeLogins(...args).map(({ level, about }) => `${level} ${about}`);
+  judgeLogins(...args).map(toFindingJson).map(({ level, about }) => `${level} ${about}`);
 const own = (seconds: number) => ({ name: undefined, seconds });
 
 it('tells which logins end before a job does', () => {

@@ -3,7 +3,7 @@ import { dirname, join } from 'node:path';
 import mysql from 'mysql2/promise';
 import { describe, expect, it } from 'vitest';
 import { databases } from '../../../src/database/drivers/open.ts';
-import type { Finding } from '../../../src/core/finding.ts';
+import type { FindingJson } from '../../../src/core/finding.ts';
 import { Secret } from '../../../src/core/secret.ts';
 import { type BrokerOptions, sharedBroker } from '../../support/broker.ts';
 import { credentialOf, revokeLease } from '../../support/credential.ts';
@@ -50,7 +50,7 @@ describe.each(NEWER)('$name', ({ engine, program, start }) => {
       const { runHere, run, folder, database, root } = shared();
       await writeFile(join(folder, 'root.password'), database.root.password, { mode: 0o600 });
       const examined = await runHere(['db', 'doctor', role, '--expect', template, ...ADMIN, '--format', 'json'], root);
-      const { findings } = JSON.parse(examined.stdout) as { readonly findings: readonly Finding[] };
+      const { findings } = JSON.parse(examined.stdout) as { readonly findings: readonly FindingJson[] };
       expect(findings.filter(({ level }) => level !== 'ok')).toEqual([]);
       expect(findings.map(({ code }) => code)).toContain('rights');
       const ended = await run(['db', 'exec', role, '--prove', '--receipt', `${role}.json`, '--', 'true']);

@@ -4,7 +4,7 @@ import { chmod, mkdir, readdir, readFile, symlink, writeFile } from 'node:fs/pro
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { beforeAll, expect, it } from 'vitest';
-import type { Finding } from '../../../src/core/finding.ts';
+import type { FindingJson } from '../../../src/core/finding.ts';
 import { temporaryFolder } from '../../support/cluster.ts';
 import { type Ended, errorCode, quorate } from '../../support/quorate.ts';
 import { writeRaftDisk } from '../../support/raft-disk.ts';
@@ -51,7 +51,7 @@ async function doctor(
 ): Promise<[number | null, string[]]> {
   await writeFile(join(folder, 'now.hcl'), change(await readFile(join(folder, file), 'utf8')));
   const { status, stdout } = await run('doctor', 'now.hcl', '--format', 'json');
-  const { findings } = JSON.parse(stdout) as { findings: readonly Finding[] };
+  const { findings } = JSON.parse(stdout) as { findings: readonly FindingJson[] };
   return [status, findings.filter(({ level }) => level !== 'ok').map(({ about, text }) => `${about}: ${text}`)];
 }
 
@@ -129,7 +129,7 @@ it.skipIf(process.getuid?.() !== 0)('tries library and plugin as the user of the
   await writeFile(join(folder, 'now.hcl'), config.replace(/"[^"]*user\.pin"/, '"$CREDENTIALS_DIRECTORY/user.pin"'));
   const asNobody = async (): Promise<string> => {
     const { stdout } = await run('doctor', 'now.hcl', '--user', 'nobody', '--credentials', '.', '--format', 'json');
-    const { findings } = JSON.parse(stdout) as { findings: readonly Finding[] };
+    const { findings } = JSON.parse(stdout) as { findings: readonly FindingJson[] };
     return findings.map(({ level, about, text, mend = '' }) => `${level} ${about}: ${text}${mend}`).join('\n');
   };
   await chmod(hsm.folder, 0o700);

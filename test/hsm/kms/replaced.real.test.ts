@@ -29,6 +29,7 @@ import {
 import { expectServing } from '../../support/recovery-page.ts';
 import { softHsm, type SoftHsm, type SoftToken } from '../../support/softhsm.ts';
 import { waitUntil } from '../../support/wait.ts';
+import { toFindingJson } from '../../../src/core/finding.ts';
 
 /* Names that stay while what they name is another: an HSM that was replaced, a key that was made again, one token twice. */
 
@@ -54,7 +55,7 @@ async function replace(hsm: SoftHsm, old: SoftToken): Promise<SoftToken> {
 
 /** What the running plugin says of its seal. */
 function stateOf(plugin: Installed): readonly string[] {
-  return examineRunning(plugin.path).map(({ level, text }) => `${level} ${text.replace(/\d+/, 'N')}`);
+  return examineRunning(plugin.path).map(toFindingJson).map(({ level, text }) => `${level} ${text.replace(/\d+/, 'N')}`);
 }
 const HEALTHY = ['ok the running plugin (process N) has all tokens'];
 const WITHOUT_C = [

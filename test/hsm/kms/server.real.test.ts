@@ -1,7 +1,7 @@
 // Servers: openbao (the free edition of Vault has no HSM seals)
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { Finding } from '../../../src/core/finding.ts';
+import { type FindingJson, toFindingJson } from '../../../src/core/finding.ts';
 import { examineRunning } from '../../../src/hsm/examine-plugin.ts';
 import type { Installed } from '../../../src/hsm/kms/install.ts';
 import type { ThrowawayCluster } from '../../../src/rehearsal/cluster.ts';
@@ -140,7 +140,7 @@ describe('a server whose seal is one token', () => {
         cwd,
         env: hsm.env,
       });
-      const { findings } = JSON.parse(stdout) as { readonly findings: readonly Finding[] };
+      const { findings } = JSON.parse(stdout) as { readonly findings: readonly FindingJson[] };
       return [status, findings.find(({ code }) => code === 'stored-keys')?.level];
     };
     expect(await examined()).toEqual([5, 'fault']);
@@ -189,7 +189,7 @@ describe('a server whose seal is 2 of 3 tokens', () => {
   const says = (...lines: readonly string[]): Promise<unknown> =>
     waitUntil(`the plugin says: ${lines.join('; ')}`, () => {
       const found = examineRunning(plugin.path);
-      return found.map(({ level, text }) => `${level} ${text.replace(/\d+/, 'N')}`).join() === lines.join();
+      return found.map(toFindingJson).map(({ level, text }) => `${level} ${text.replace(/\d+/, 'N')}`).join() === lines.join();
     });
   const DEGRADED =
     'warning the running plugin (process N) is degraded: what the server has stored was encrypted without hsm-c/seal';

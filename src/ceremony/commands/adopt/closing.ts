@@ -59,7 +59,7 @@ export function outcomeLines(outcome: Outcome, seal: SealStatus, paint: Paint): 
   ];
 }
 
-function leftLines({ code, finding, mend }: Finding, stanza: readonly string[], next: readonly string[]): string[] {
+function leftLines({ code, message: finding, fix: mend }: Finding, stanza: readonly string[], next: readonly string[]): string[] {
   const head = hangingLines(`  ${code.padEnd(10)}`, `${finding}.`);
   const indent = ' '.repeat(12);
   if (code === 'audit' && stanza.length > 0) {

@@ -4,10 +4,10 @@ import type { Context } from '../../../cli/context.ts';
 import { logIn } from '../../../cli/log-in.ts';
 import { openNamedLogs } from '../../../vault/audit/read.ts';
 import { RecordedCeremonies } from '../../record/audit/ceremonies.ts';
-import { askAuditHashes } from '../../record/audit/hashes.ts';
 import { type AuditResult, verifyAudit } from '../../record/audit/verify.ts';
 import type { RecordPlace } from '../../record/folder.ts';
 import { readRecord } from '../../record/read.ts';
+import { askAuditHashes } from '../../../vault/audit/hashes.ts';
 
 /**
  * Compares a record with audit logs. The records beside it may explain what else is in them. Where a cluster or a login is

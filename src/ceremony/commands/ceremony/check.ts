@@ -7,8 +7,10 @@ import { counted, hangingLines, wrapLines } from '../../../core/layout.ts';
 import type { Paint } from '../../../cli/terminal/terminal.ts';
 import { ceremonyTools } from '../ceremony-setting.ts';
 import { defineCommand } from '../../../cli/command.ts';
-import type { Finding } from '../../findings.ts';
+import { type Finding, toCheckFields } from '../../findings.ts';
 import { sha256 } from '../../record/line.ts';
+import { defined } from '../../../core/defined.ts';
+import { isErrorFinding } from '../../../core/finding.ts';
 
 /** `quorate ceremony check`: every fault of a script at once, and the numbered steps that `run` will take. */
 export const command = defineCommand({
@@ -49,7 +51,7 @@ export const command = defineCommand({
       all.push(...(await livePreflight(context, loaded, dirname(path), keys, { isRemote })));
     }
     const steps = kind.steps(script, keys);
-    const failed = all.filter(({ ok }) => !ok).length;
+    const failed = all.filter(isErrorFinding).length;
     const digest = sha256(loaded.text);
     const words = digestWords(digest).join(' ');
     context.output.result(
@@ -60,7 +62,10 @@ export const command = defineCommand({
         script: digest,
         words,
         live: values.live === true,
-        findings: all,
+        findings: all.map((finding) => ({
+          ...toCheckFields(finding),
+          ...defined({ notice: finding.severity === 'note' || undefined, error: finding.error }),
+        })),
         steps: steps.map(({ id, title, who }, index) => ({ number: index + 1, id, title, who })),
       },
       () => [
@@ -81,16 +86,16 @@ export const command = defineCommand({
 
 function findingLines(findings: readonly Finding[], paint: Paint): string[] {
   if (findings.length === 0) return [];
-  const verdict = (ok: boolean): string => (ok ? paint.good('ok  ') : paint.bad('FAIL'));
+  const marks = { ok: paint.good('ok  '), note: paint.warn('note'), error: paint.bad('FAIL') };
   return [
     '',
     'Before anyone is asked',
-    ...findings.flatMap(({ ok, code, finding, mend, notice }) => [
+    ...findings.flatMap(({ severity, code, message, fix }) => [
       ...hangingLines(
-        `  ${notice === true ? paint.warn('note') : verdict(ok)}  `,
-        `${finding}${ok ? '' : ` (${code})`}`,
+        `  ${marks[severity]}  `,
+        `${message}${severity === 'error' ? ` (${code})` : ''}`,
       ),
-      ...(ok || mend === undefined ? [] : wrapLines(mend, 80, '        ')),
+      ...(severity !== 'error' || fix === undefined ? [] : wrapLines(fix, 80, '        ')),
     ]),
   ];
 }

@@ -2,11 +2,11 @@ import { join } from 'node:path';
 import type { Context } from '../../../cli/context.ts';
 import { assertFault } from '../../../core/errors.ts';
 import { shownPath } from '../../../core/layout.ts';
-import { shellWord } from '../../../hsm/commands/words.ts';
 import { linesOf, type RecordLine } from '../../record/events.ts';
 import { RECORD_FILE } from '../../record/folder.ts';
 import { participants } from '../../record/participants.ts';
 import { readRecord } from '../../record/read.ts';
+import { quoteShellWord } from '../../../core/shell-word.ts';
 
 /** The steps of an init or a rotation in which custodians prove or give their new shares. */
 const NEW_SHARE_STEPS = new Set(['prove', 'unseal', 'verify', 'cold']);
@@ -25,8 +25,8 @@ export async function offerRemoteResume(context: Context, folder: string): Promi
   const config = shownPath(context.cwd, (await context.config())?.file ?? join(context.cwd, 'quorate.yaml'));
   const { say } = context.output;
   say('        or, with the custodians on their own machines:');
-  say(`        quorate ceremony resume ${shellWord(shownPath(context.cwd, folder))} \\`);
-  say(`          --remote handover${config === 'quorate.yaml' ? '' : ` --config ${shellWord(config)}`}`);
+  say(`        quorate ceremony resume ${quoteShellWord(shownPath(context.cwd, folder))} \\`);
+  say(`          --remote handover${config === 'quorate.yaml' ? '' : ` --config ${quoteShellWord(config)}`}`);
 }
 
 function canResumeRemotely(lines: readonly RecordLine[]): boolean {

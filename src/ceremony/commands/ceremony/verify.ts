@@ -1,8 +1,8 @@
 import { resolve } from 'node:path';
 import type { AuditResult } from '../../record/audit/verify.ts';
-import type { Outcome } from '../../record/finding.ts';
+import { toVerifyFindingJson, type VerifyFinding } from '../../record/finding.ts';
 import type { Role } from '../../record/participants.ts';
-import type { Verification } from '../../record/verify.ts';
+import type { Verification, VerificationJson } from '../../record/verify.ts';
 import type { Paint } from '../../../cli/terminal/terminal.ts';
 import { EXIT, QuorateError } from '../../../core/errors.ts';
 import { hangingLines, minuteOf, wrapLines } from '../../../core/layout.ts';
@@ -12,22 +12,22 @@ import { defineCommand } from '../../../cli/command.ts';
 function withAudit(folder: Verification, { findings, audit }: AuditResult): Verification {
   return {
     ...folder,
-    ok: folder.ok && findings.every(({ outcome }) => outcome === 'ok' || outcome === 'note'),
+    ok: folder.ok && findings.every(({ severity }) => severity === 'ok' || severity === 'note'),
     findings: [...folder.findings, ...findings],
     audit,
   };
 }
 
-const MARKS = { ok: 'ok', fail: 'FAIL', unchecked: 'UNCHECKED', note: 'note' } as const satisfies Record<
-  Outcome,
+const MARKS = { ok: 'ok', error: 'FAIL', unchecked: 'UNCHECKED', note: 'note' } as const satisfies Record<
+  VerifyFinding['severity'],
   string
 >;
 
 /** A verification as lines for people. */
 function verificationLines(verification: Verification, paint: Paint): readonly string[] {
-  const colour: Record<Outcome, (text: string) => string> = {
+  const colour: Record<VerifyFinding['severity'], (text: string) => string> = {
     ok: (text) => paint.good(text),
-    fail: (text) => paint.bad(text),
+    error: (text) => paint.bad(text),
     unchecked: (text) => paint.bad(text),
     note: (text) => paint.dim(text),
   };
@@ -38,10 +38,10 @@ function verificationLines(verification: Verification, paint: Paint): readonly s
     const times = `${minuteOf(ceremony.opened)} to ${minuteOf(ceremony.ended)} UTC`;
     lines.push(...wrapLines(`${ceremony.title}, on ${ceremony.cluster}, ${times}`), ceremony.id, '');
   }
-  for (const { about, outcome, text, line } of verification.findings) {
+  for (const { subject, severity, message, line } of verification.findings) {
     const place = line === undefined ? '' : `line ${line}: `;
-    const lead = `  ${colour[outcome](MARKS[outcome].padEnd(10))}${about.padEnd(12)}`;
-    lines.push(...hangingLines(lead, `${place}${text}`));
+    const lead = `  ${colour[severity](MARKS[severity].padEnd(10))}${subject.padEnd(12)}`;
+    lines.push(...hangingLines(lead, `${place}${message}`));
   }
   const signers = verification.signers.map(
     ({ name, roles, signature }) => `  ${signature.padEnd(11)} ${name} (${roles.join(', ')})`,
@@ -52,8 +52,8 @@ function verificationLines(verification: Verification, paint: Paint): readonly s
   );
   if (calls.length > 0) lines.push('', 'Its calls in the audit logs (UTC):', ...calls.flat());
   lines.push('', `head  ${verification.head}`, ...wrapLines(verification.words, 80, '      '), '');
-  const wrong = verification.findings.filter(({ outcome }) => outcome === 'fail').length;
-  const open = verification.findings.filter(({ outcome }) => outcome === 'unchecked').length;
+  const wrong = verification.findings.filter(({ severity }) => severity === 'error').length;
+  const open = verification.findings.filter(({ severity }) => severity === 'unchecked').length;
   if (verification.ok) lines.push(paint.good('Verified.'));
   else lines.push(paint.bad(`NOT verified: ${wrong} failed, ${open} unchecked.`));
   return lines;
@@ -145,7 +145,8 @@ export const command = defineCommand({
       logs.length === 0
         ? folder
         : withAudit(folder, await (await import('./audit-logs.ts')).compareWithLogs(context, values, place, logs));
-    output.result(verification, () => verificationLines(verification, output.paint));
+    const json: VerificationJson = { ...verification, findings: verification.findings.map(toVerifyFindingJson) };
+    output.result(json, () => verificationLines(verification, output.paint));
     return verification.ok ? EXIT.done : EXIT.unverified;
   },
 });

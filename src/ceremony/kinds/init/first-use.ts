@@ -1,7 +1,7 @@
 import { QuorateError } from '../../../core/errors.ts';
 import { applyWrites } from '../../first-writes.ts';
 import type { Run, Step } from '../../kind.ts';
-import { askAuditHashes, recordAuditHashes } from '../../record/audit/hashes.ts';
+import { recordAuditHashes } from '../../record/audit/hashes.ts';
 import { REMOTE_POLICY, TICKET_ROLE } from '../../remote/ticket-role.ts';
 import { countRootTokens, proveWayBack, revokeAndProve, wayBackProved } from '../../way-back.ts';
 import type { CeremonyLogin } from './login.ts';
@@ -10,6 +10,7 @@ import { listTicketWrites, withRemotePolicy } from './remote.ts';
 import type { RootAccess } from './root-access.ts';
 import type { InitScript } from './script.ts';
 import { checksOf } from '../../record/events.ts';
+import { askAuditHashes } from '../../../vault/audit/hashes.ts';
 
 const ROOT_TOKENS = 'root-tokens';
 

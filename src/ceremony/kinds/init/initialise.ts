@@ -5,9 +5,9 @@ import type { InitReply, Peer } from '../../../vault/peer.ts';
 import type { Run, Step } from '../../kind.ts';
 import { issuedMessage, placeIssued } from '../../issuing.ts';
 import { type ScriptKeys, usableKey } from '../../keys.ts';
-import { lookUntil } from '../../look-until.ts';
 import { fileNameOf } from '../../script.ts';
 import { type InitScript, ROOT_TOKEN } from './script.ts';
+import { pollUntil } from '../../../core/retry.ts';
 
 const REPLY_FILE = 'init-reply.json';
 const SHARES_KNOWN = 'Treat all shares of this init as known to others: wipe the storage and start over.';
@@ -194,7 +194,7 @@ function appears(peer: Peer): Promise<boolean | undefined> {
       (status) => status.initialised,
       () => undefined,
     );
-  return lookUntil(look, (initialised) => initialised === true, { within: APPEARS, every: POLL });
+  return pollUntil(look, (initialised) => initialised === true, { timeoutMs: APPEARS, intervalMs: POLL });
 }
 
 /**

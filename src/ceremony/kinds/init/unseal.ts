@@ -3,7 +3,6 @@ import { isQuorateError, QuorateError } from '../../../core/errors.ts';
 import { readSecretFile } from '../../../core/files/files.ts';
 import { isAccepted } from '../../findings.ts';
 import { type Run, runWith, type Step } from '../../kind.ts';
-import { lookUntil } from '../../look-until.ts';
 import { describeState, isOpen, type PeerSurvey, surveyCluster } from '../../survey.ts';
 import { assertOneCluster } from '../../unseal/identity.ts';
 import { takersOf, waitForFollowers } from '../../unseal/takers.ts';
@@ -13,6 +12,7 @@ import { shareFile } from './initialise.ts';
 import { whileJoiningPods } from './join-pods.ts';
 import { rosterOfProofs } from './roster.ts';
 import type { InitScript } from './script.ts';
+import { pollUntil } from '../../../core/retry.ts';
 
 /** The shares that were issued open the cluster, on every peer. */
 export function unsealStep(script: InitScript): Step {
@@ -124,12 +124,12 @@ async function refuseApart(run: Run): Promise<void> {
 }
 
 async function waitForAutoUnseal(run: Run): Promise<void> {
-  const patience = { within: JOIN_TIMEOUT, every: 500, signal: run.signal };
+  const polling = { timeoutMs: JOIN_TIMEOUT, intervalMs: 500, signal: run.signal };
   const surveys = await run.people.progress('waiting for the seal to open the peers', () =>
-    lookUntil(
+    pollUntil(
       () => surveyCluster(run),
       (found) => found.every(isOpen),
-      patience,
+      polling,
     ),
   );
   const waiting = surveys.filter((one) => !isOpen(one));

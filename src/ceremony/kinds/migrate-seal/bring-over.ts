@@ -4,12 +4,12 @@ import type { Peer } from '../../../vault/peer.ts';
 import type { Given } from '../../asking.ts';
 import { askUntil } from '../../by-hand.ts';
 import type { Run } from '../../kind.ts';
-import { lookUntil } from '../../look-until.ts';
 import { presentShares } from '../../quorum/share-set.ts';
 import { named } from '../../unseal/target.ts';
 import { unsealPeers } from '../../unseal/unsealing.ts';
 import { describeLook, isOver, type Look, lookAt, STAGE } from './look.ts';
 import { type MigrateSealScript, SHAMIR, sharesOf } from './script.ts';
+import { pollUntil } from '../../../core/retry.ts';
 
 /** `before`: the cluster's keys are under the old seal. `after`: they are under the new one. */
 type Phase = 'before' | 'after';
@@ -153,19 +153,19 @@ async function openSealed(
 
 /** Between two seals a busy server that was just opened may answer one request, and not yet the next. */
 function settledLook(run: Run, peer: Peer): Promise<Look> {
-  const patience = { within: SETTLES_WITHIN, every: POLL, signal: run.signal };
-  return lookUntil(
+  const polling = { timeoutMs: SETTLES_WITHIN, intervalMs: POLL, signal: run.signal };
+  return pollUntil(
     () => lookAt(run, peer),
     ({ kind }) => kind !== 'away' && kind !== 'failed',
-    patience,
+    polling,
   );
 }
 
 /** A seal opens its server by itself, once it has been restarted. @throws QuorateError `not-ready`. */
 export async function waitUntilOpen(run: Run, peer: Peer, to: string): Promise<void> {
   const isReady = (look: Look): boolean => look.kind === 'open' && look.type === to;
-  const patience = { within: OPENS_WITHIN, every: POLL, signal: run.signal };
-  const look = await lookUntil(() => lookAt(run, peer), isReady, patience);
+  const polling = { timeoutMs: OPENS_WITHIN, intervalMs: POLL, signal: run.signal };
+  const look = await pollUntil(() => lookAt(run, peer), isReady, polling);
   if (isReady(look)) return;
   throw new QuorateError('not-ready', `${peer.name} has not opened itself: ${describeLook(look)}`, {
     hint: 'Does the seal answer, and is its stanza the only one? See its log, restart it, and resume the ceremony.',

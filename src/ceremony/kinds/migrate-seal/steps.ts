@@ -5,7 +5,7 @@ import type { Peer } from '../../../vault/peer.ts';
 import type { Given } from '../../asking.ts';
 import { restartByHand } from '../../by-hand.ts';
 import { assertSpare, STEP_DOWN_TIMEOUT_MS, stepDown } from '../../cluster/rolling.ts';
-import { isAccepted } from '../../findings.ts';
+import { isAccepted, toCheckFields } from '../../findings.ts';
 import type { Run, Step } from '../../kind.ts';
 import { HeldShares } from '../../quorum/held-shares.ts';
 import { takeSnapshot } from '../../rotation/snapshot.ts';
@@ -133,7 +133,7 @@ export function stepDownStep(script: MigrateSealScript): Step {
 /** Hours may have passed since the preflight, and the next action puts the keys under the new seal. */
 async function assertSealWorks(run: Run, script: MigrateSealScript): Promise<void> {
   if (isAccepted(run, NEW_SEAL)) return;
-  for (const { code, ok, finding, mend } of await trySeal(script, run)) {
+  for (const { code, ok, finding, mend } of (await trySeal(script, run)).map(toCheckFields)) {
     await run.record({ event: 'check', code, ok, finding, mend });
     if (!ok) throw new QuorateError('not-ready', finding, { hint: `${mend ?? ''} Then resume the ceremony.` });
   }

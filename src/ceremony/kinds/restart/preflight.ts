@@ -7,6 +7,7 @@ import { purposeOf, quorumCanSign, rotationPreflight } from '../../rotation/pref
 import { sealEncrypts } from '../../rotation/seal-encrypts.ts';
 import { type PeerSurvey, surveyCluster } from '../../survey.ts';
 import { isVersion, type RestartScript } from './script.ts';
+import { isErrorFinding } from '../../../core/finding.ts';
 
 /** Checks everything that can be known before the first peer is stopped. Changes nothing. */
 export async function restartPreflight(script: RestartScript, run: PreflightRun): Promise<readonly Finding[]> {
@@ -34,9 +35,9 @@ export async function restartPreflight(script: RestartScript, run: PreflightRun)
 }
 
 function withoutRotationAdvice(finding: Finding): Finding {
-  if (finding.ok) return finding;
-  if (finding.code === 'version') return { ...finding, mend: 'Name the version that all peers get with --to-version.' };
-  return finding.code === 'unsealed' ? { ...finding, mend: 'quorate status shows the next step.' } : finding;
+  if (!isErrorFinding(finding)) return finding;
+  if (finding.code === 'version') return { ...finding, fix: 'Name the version that all peers get with --to-version.' };
+  return finding.code === 'unsealed' ? { ...finding, fix: 'quorate status shows the next step.' } : finding;
 }
 
 function neededRules(surveys: readonly PeerSurvey[], target: string | undefined): readonly PolicyRule[] {

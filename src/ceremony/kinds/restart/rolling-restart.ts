@@ -2,12 +2,11 @@ import { QuorateError } from '../../../core/errors.ts';
 import type { Peer } from '../../../vault/peer.ts';
 import { restartByHand } from '../../by-hand.ts';
 import { assertQuorumWithout, assertSpare, readLeader, STEP_DOWN_TIMEOUT_MS, stepDown } from '../../cluster/rolling.ts';
-import { isAccepted } from '../../findings.ts';
+import { isAccepted, toCheckFields } from '../../findings.ts';
 import type { Run } from '../../kind.ts';
 import { activePeer, electedPeer, withActive } from '../../leadership.ts';
 import { takeLock } from '../../lock-steps.ts';
 import { tookLock } from '../../lock.ts';
-import { lookUntil } from '../../look-until.ts';
 import { HeldShares } from '../../quorum/held-shares.ts';
 import { sealEncrypts } from '../../rotation/seal-encrypts.ts';
 import { isOpen, type PeerSurvey, surveyCluster, surveyPeer } from '../../survey.ts';
@@ -15,6 +14,8 @@ import { bringBack, findProblem } from './bring-back.ts';
 import { isRestarted, readBaseline, recordStopping } from './progress.ts';
 import { proveShares } from './prove-shares.ts';
 import { isVersion, type RestartScript } from './script.ts';
+import { isErrorFinding } from '../../../core/finding.ts';
+import { pollUntil } from '../../../core/retry.ts';
 
 const MAX_STEP_DOWNS = 4;
 const REQUEST_TIMEOUT_MS = 5000;
@@ -86,8 +87,8 @@ export class RollingRestart {
       return (await Promise.all(others.map((one) => readLeader(run, one)))).some((one) => one?.isSelf === true);
     };
     await stepDown(run, hasSuccessor, peer);
-    const polling = { within: STEP_DOWN_TIMEOUT_MS, every: POLL_INTERVAL_MS, signal: run.signal };
-    await run.people.progress(`${peer.name} steps down`, () => lookUntil(hasSuccessor, Boolean, polling));
+    const polling = { timeoutMs: STEP_DOWN_TIMEOUT_MS, intervalMs: POLL_INTERVAL_MS, signal: run.signal };
+    await run.people.progress(`${peer.name} steps down`, () => pollUntil(hasSuccessor, Boolean, polling));
   }
 
   async #prepareStop(run: Run, peer: Peer): Promise<void> {
@@ -126,11 +127,11 @@ export class RollingRestart {
 }
 
 async function assertSealEncrypts(run: Run): Promise<void> {
-  const { code, ok, finding, mend, notice } = await withActive(run, sealEncrypts);
-  if (notice === true || isAccepted(run, code)) return;
-  await run.record({ event: 'check', code, ok, finding, mend });
-  if (ok) return;
-  throw new QuorateError('not-ready', finding, {
+  const finding = await withActive(run, sealEncrypts);
+  if (finding.severity === 'note' || isAccepted(run, finding.code)) return;
+  await run.record({ event: 'check', ...toCheckFields(finding) });
+  if (!isErrorFinding(finding)) return;
+  throw new QuorateError('not-ready', finding.message, {
     hint: 'Restart no peer: it would stay sealed. Restore access to the HSM or key service, then resume the ceremony.',
   });
 }

@@ -6,7 +6,6 @@ import { askUntil, restartByHand } from '../../by-hand.ts';
 import { waitForReplication } from '../../cluster/rolling.ts';
 import { type Run, runWith, type Step } from '../../kind.ts';
 import { activePeer } from '../../leadership.ts';
-import { lookUntil } from '../../look-until.ts';
 import { describeQuorum, isSameQuorum } from '../../snapshot/inspect.ts';
 import { collectSnapshotShares } from '../../snapshot/shares.ts';
 import { describeState, isOpen, type PeerSurvey, sealOf, surveyPeers } from '../../survey.ts';
@@ -14,6 +13,7 @@ import { assertOneCluster } from '../../unseal/identity.ts';
 import { named } from '../../unseal/target.ts';
 import { unsealPeers } from '../../unseal/unsealing.ts';
 import type { RestorePlan, RestoreSource } from '../restore/plan.ts';
+import { pollUntil } from '../../../core/retry.ts';
 
 const REQUEST_TIMEOUT_MS = 5000;
 const POLL_INTERVAL_MS = 250;
@@ -27,8 +27,8 @@ function waitForAll(
   peers: readonly Peer[],
   isReady: (one: PeerSurvey) => boolean,
 ): Promise<readonly PeerSurvey[]> {
-  const polling = { within: START_TIMEOUT_MS, every: POLL_INTERVAL_MS, signal: run.signal };
-  return lookUntil(
+  const polling = { timeoutMs: START_TIMEOUT_MS, intervalMs: POLL_INTERVAL_MS, signal: run.signal };
+  return pollUntil(
     () => survey(run, peers),
     (surveys) => surveys.every(isReady),
     polling,

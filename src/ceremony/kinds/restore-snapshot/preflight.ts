@@ -17,6 +17,7 @@ import { isOpen, type PeerSurvey, surveyCluster } from '../../survey.ts';
 import { chosenPeer } from '../restore/plan.ts';
 import type { RestoreSnapshotScript } from './script.ts';
 import { keepsStaleStandbys } from './standbys.ts';
+import { isErrorFinding } from '../../../core/finding.ts';
 
 const SURVEY_TIMEOUT_MS = 10_000;
 /** About as much as a slow link carries within the listener's default `http_read_timeout`. */
@@ -72,7 +73,7 @@ async function checkInPlace(
   }
   const findings = await liveFindings(run, surveys, async (session) => {
     const reading = await checkCapability(run, session, SNAPSHOT_PATH, 'read');
-    if (!reading.ok) return [reading];
+    if (isErrorFinding(reading)) return [reading];
     const live = await inspectLiveSnapshot(session, run.signal);
     const choice = await chooseSnapshot(run, script, live);
     const { snapshot } = choice;

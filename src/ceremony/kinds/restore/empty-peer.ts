@@ -4,13 +4,13 @@ import { haveDone, note } from '../../acts.ts';
 import { askUntil } from '../../by-hand.ts';
 import type { Run, Step } from '../../kind.ts';
 import { activePeer } from '../../leadership.ts';
-import { lookUntil } from '../../look-until.ts';
 import { linesOf } from '../../record/events.ts';
 import { appliesSnapshot } from '../../snapshot/applied.ts';
 import { type Throwaway, type ThrowawayKeys, throwawaySize } from '../../snapshot/throwaway.ts';
 import { FORCE_RESTORE_PATH, uploadSnapshot, wasCutOff } from '../../snapshot/upload.ts';
 import { type PeerSurvey, surveyCluster, surveyPeer, surveyPeers } from '../../survey.ts';
 import { chosenPeer, isRestored, recordRestored, type RestorePlan, type RestoreSource } from './plan.ts';
+import { pollUntil } from '../../../core/retry.ts';
 
 const ASIDE = 'where the old data folders are';
 
@@ -118,8 +118,8 @@ async function assertAlone(run: Run, peer: Peer): Promise<void> {
     return surveys.filter(({ state }) => state !== 'unreachable');
   };
   const isSettled = (surveys: readonly PeerSurvey[]): boolean => surveys.length === 0 || surveys.some(hasData);
-  const polling = { within: SELF_JOIN_MS, every: POLL_INTERVAL_MS, signal: run.signal };
-  const joined = (await lookUntil(listAnswering, isSettled, polling)).find(hasData);
+  const polling = { timeoutMs: SELF_JOIN_MS, intervalMs: POLL_INTERVAL_MS, signal: run.signal };
+  const joined = (await pollUntil(listAnswering, isSettled, polling)).find(hasData);
   if (joined === undefined) return;
   throw new QuorateError('not-ready', `${joined.peer.name} has joined ${peer.name} by itself, before the restore`, {
     hint: `Nothing is lost. With auto-unseal and retry_join, only ${peer.name} may run at first. Stop all servers, empty their data folders, start ${peer.name}, and resume the ceremony.`,

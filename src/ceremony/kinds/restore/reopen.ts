@@ -3,7 +3,6 @@ import type { Peer, SealStatus } from '../../../vault/peer.ts';
 import { restartByHand } from '../../by-hand.ts';
 import type { Run, Step } from '../../kind.ts';
 import { activePeer, electedPeer } from '../../leadership.ts';
-import { lookUntil } from '../../look-until.ts';
 import { checksOf } from '../../record/events.ts';
 import { restartToOpen } from '../../rotation/opens-itself.ts';
 import { describeQuorum, isSameQuorum, type Quorum } from '../../snapshot/inspect.ts';
@@ -13,6 +12,7 @@ import { isOpen, sealOf, surveyPeer } from '../../survey.ts';
 import { assertOneCluster } from '../../unseal/identity.ts';
 import { unsealPeers } from '../../unseal/unsealing.ts';
 import { chosenPeer, recordRestored, type RestorePlan } from './plan.ts';
+import { pollUntil } from '../../../core/retry.ts';
 
 const OLD_SEAL = 'old-seal';
 const LOOK_TIMEOUT = 5000;
@@ -91,7 +91,7 @@ async function hasOldSeal(run: Run, plan: RestorePlan, quorum: Quorum): Promise<
 /** What it says of its seal as soon as it is there again. */
 function answersWithin({ signal }: Run, peer: Peer): Promise<SealStatus | undefined> {
   const look = (): Promise<SealStatus | undefined> => sealOf(peer, { signal, timeout: LOOK_TIMEOUT });
-  return lookUntil(look, (seal) => seal !== undefined, { within: STARTS_WITHIN, every: POLL, signal });
+  return pollUntil(look, (seal) => seal !== undefined, { timeoutMs: STARTS_WITHIN, intervalMs: POLL, signal });
 }
 
 async function whyNotOldSeal(run: Run, peer: Peer, quorum: Quorum): Promise<string | undefined> {

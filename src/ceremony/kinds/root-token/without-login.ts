@@ -157,7 +157,7 @@ async function assertPlanFits(run: Run, session: Session, plan: Plan): Promise<v
   await run.record({
     event: 'exception',
     expected: 'the server is as the plan expects',
-    happened: mismatch.finding,
+    happened: mismatch.message,
     decision: 'applied after a typed confirmation',
     by: 'administrator',
   });

@@ -1,21 +1,13 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { defined } from '../../../core/defined.ts';
 import { rethrowBug } from '../../../core/errors.ts';
-import { looksSecret } from '../../../core/secret-shapes.ts';
-import type { CallOptions, Session } from '../../../vault/peer.ts';
-import { type EventOf, type RecordEvent, type RecordLine, takesHash } from '../events.ts';
-import { payloadOf } from '../../../vault/responses.ts';
+import type { Session } from '../../../vault/peer.ts';
+import type { RecordEvent, RecordLine } from '../events.ts';
 import { isOpenToAnybody } from '../../../vault/unauthenticated.ts';
 import { isLegacyEndpoint, type Purpose } from '../../../vault/flavour.ts';
-
-/** A record without HMACs can never be tied to the logs, which is worth this wait on a busy server. */
-const HASH_TIMEOUT_MS = 10_000;
+import { askAuditHashes, type AuditHashes, HASH_TIMEOUT_MS } from '../../../vault/audit/hashes.ts';
 
 /** What the log of an audit device has an HMAC of, where the record has the text itself. */
 type Hashed = { readonly nonce: string } | { readonly accessor: string };
-
-/** What the server's audit devices write in place of a text, by the name of the device; and why some or all are missing. */
-export type AuditHashes = Pick<EventOf<'audit.hashes'>, 'hashes' | 'missing'>;
 
 /**
  * The operation, or the root token, that an event shows to be this ceremony's own: it stands in audit logs as an HMAC.
@@ -105,27 +97,4 @@ async function askInTime<T>(
   };
   const late = sleep<AuditHashes>(HASH_TIMEOUT_MS, { hashes: {}, missing: 'no answer' }, { ref: false });
   return Promise.race([answer(), late]);
-}
-
-/** Asks a server. @throws QuorateError as `Session.request`, when it does not answer. */
-export async function askAuditHashes(
-  session: Session,
-  text: string,
-  options: CallOptions = { timeout: HASH_TIMEOUT_MS },
-): Promise<AuditHashes> {
-  const root = session.inNamespace('');
-  const listed = await root.request('GET', 'sys/audit', undefined, options);
-  if (listed.status !== 200) return { hashes: {}, missing: listed.status === 403 ? 'denied' : 'no answer' };
-  const devices = Object.keys(payloadOf(listed)).map((name) => name.replace(/\/$/, ''));
-  const hashes: Record<string, string> = {};
-  let missing: AuditHashes['missing'] = devices.length === 0 ? 'no audit device' : undefined;
-  for (const [index, device] of devices.entries()) {
-    const reply = await root.request('POST', `sys/audit-hash/${device}`, { input: text }, options);
-    const { hash } = payloadOf(reply);
-    // A record takes no name that looks like a secret.
-    const name = looksSecret(device) ? `device ${index + 1}` : device;
-    if (reply.status === 200 && typeof hash === 'string' && takesHash(hash)) hashes[name] = hash;
-    else missing = reply.status === 403 ? 'denied' : 'no answer';
-  }
-  return { hashes, ...defined({ missing }) };
 }

@@ -2,9 +2,7 @@ import { defined } from '../../../core/defined.ts';
 import type { RecordLine } from '../events.ts';
 import { hashedIn } from './hashes.ts';
 import type { LoggedCall } from './logged.ts';
-
-/** Clocks of servers and people differ, and a call is recorded after its answer. */
-export const SLACK = 60_000;
+import { CLOCK_TOLERANCE_MS } from '../../../vault/audit/hashes.ts';
 
 /** A call of a ceremony that changed something, as its record has it. */
 export interface RecordedCall {
@@ -185,9 +183,9 @@ export function fits(recorded: RecordedCall, logged: LoggedCall): boolean {
  * is then part of a later operation, whose start is in a log that is missing.
  */
 export function isAfter({ closed, to }: RecordedCeremony, { at }: LoggedCall): boolean {
-  return closed && at > to + SLACK;
+  return closed && at > to + CLOCK_TOLERANCE_MS;
 }
 
 export function isNear({ at }: Pick<LoggedCall, 'at'>, from: number, to: number): boolean {
-  return at >= from - SLACK && at <= to + SLACK;
+  return at >= from - CLOCK_TOLERANCE_MS && at <= to + CLOCK_TOLERANCE_MS;
 }

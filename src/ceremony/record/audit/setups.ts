@@ -7,10 +7,8 @@ import { makeFolder } from '../../../core/files/make-folder.ts';
 import type { AuditEntry } from '../../../vault/audit/entry.ts';
 import type { Session } from '../../../vault/peer.ts';
 import { readLookup } from '../../../vault/responses.ts';
-import { takesHash } from '../events.ts';
-import { type AuditHashes, askAuditHashes } from './hashes.ts';
-import { SLACK } from './recorded.ts';
 import { assertFault } from '../../../core/errors.ts';
+import { CLOCK_TOLERANCE_MS, askAuditHashes, type AuditHashes, AUDIT_HMAC_PATTERN } from '../../../vault/audit/hashes.ts';
 
 /** Below the folder of the records. */
 const FOLDER = 'setups';
@@ -19,7 +17,7 @@ const LONGEST = 15 * 60_000;
 const LARGEST = 1 << 20;
 
 const text = v.pipe(v.string(), v.minLength(1));
-const hash = v.pipe(v.string(), v.check(takesHash));
+const hash = v.pipe(v.string(), v.regex(AUDIT_HMAC_PATTERN));
 
 const statement = v.strictObject({
   version: v.literal(1),
@@ -114,7 +112,7 @@ export class RecordedSetups {
     return this.#byLogin.get(auth?.accessor ?? '')?.find((setup) => {
       const from = Date.parse(setup.time);
       const planned = setup.paths.filter((one) => one === path).length;
-      if (planned === 0 || at < from - SLACK || at > from + LONGEST) return false;
+      if (planned === 0 || at < from - CLOCK_TOLERANCE_MS || at > from + LONGEST) return false;
       const made = setup.made.get(path) ?? new Set();
       if (made.size < planned) setup.made.set(path, made.add(id));
       return made.has(id);

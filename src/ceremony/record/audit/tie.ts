@@ -1,6 +1,7 @@
 import { defined } from '../../../core/defined.ts';
 import { type LoggedCall, type LoggedOperation, quorumOperations } from './logged.ts';
-import { fits, isAfter, isNear, type RecordedCall, type RecordedCeremony, SLACK } from './recorded.ts';
+import { fits, isAfter, isNear, type RecordedCall, type RecordedCeremony } from './recorded.ts';
+import { CLOCK_TOLERANCE_MS } from '../../../vault/audit/hashes.ts';
 
 /**
  * `found` by its nonce, or where it has none by its path and time. `unsure`: by its time at most, because nobody knows what
@@ -96,7 +97,7 @@ function match(ceremony: RecordedCeremony, logged: readonly LoggedCall[]): Reado
 function startedUnlogged({ texts, from }: RecordedCeremony, logged: readonly LoggedCall[]): boolean {
   const own = new Set([...texts.values()].flat());
   const told = logged.find(({ nonces, opaque }) => !opaque && nonces.some((nonce) => own.has(nonce)));
-  return told !== undefined && !logged.some(({ opaque, at }) => opaque && at >= from - SLACK && at <= told.at);
+  return told !== undefined && !logged.some(({ opaque, at }) => opaque && at >= from - CLOCK_TOLERANCE_MS && at <= told.at);
 }
 
 const REKEY = /^sys\/rekey(?:-recovery-key)?\/(?:init|update|verify)$/;

@@ -7,8 +7,9 @@ import { type LogInput, readLogs } from '../../../vault/audit/read.ts';
 import { isRekeyFromServerLog } from '../../../vault/audit/server-log.ts';
 import type { AuditHashes } from './hashes.ts';
 import { type LoggedCall, LoggedCalls, quorumKind } from './logged.ts';
-import { isNear, type RecordedCeremony, recordedCeremony, SLACK } from './recorded.ts';
+import { isNear, type RecordedCeremony, recordedCeremony } from './recorded.ts';
 import { type AuditTie, type LogSpan, type OtherOperation, tie } from './tie.ts';
+import { CLOCK_TOLERANCE_MS } from '../../../vault/audit/hashes.ts';
 
 export interface AuditOptions {
   readonly lines: readonly RecordLine[];
@@ -66,10 +67,10 @@ export async function verifyAudit(options: AuditOptions): Promise<AuditResult> {
     ...ownedFindings(audit.others),
     ...audit.others.flatMap((one) => (one.ceremony === undefined ? [otherFinding(one, alone)] : [])),
   ];
-  return { audit, findings: findings.map(([outcome, text]) => finding('audit log', outcome, text)) };
+  return { audit, findings: findings.map(([severity, text]) => finding('audit-log', severity, text)) };
 }
 
-type Said = readonly [outcome: VerifyFinding['outcome'], text: string];
+type Said = readonly [severity: VerifyFinding['severity'], text: string];
 
 /** Adds what a server says of the texts of which the record has no HMAC. */
 async function askForMissing(
@@ -119,15 +120,15 @@ function spanFindings({ kind, from, to, peers, calls }: RecordedCeremony, logs: 
   const first = BEGIN_SILENT.has(kind) ? (calls[0]?.at ?? to) : from;
   const last = calls.at(-1)?.at ?? from;
   const said: Said[] = [];
-  if (begin > first + SLACK) {
+  if (begin > first + CLOCK_TOLERANCE_MS) {
     said.push(['unchecked', `the logs begin at ${clock(begin)}, and the ceremony began at ${clock(from)}`]);
   }
-  if (end < last - SLACK) {
+  if (end < last - CLOCK_TOLERANCE_MS) {
     said.push(['unchecked', `the logs end at ${clock(end)}, and the ceremony ended at ${clock(to)}`]);
   }
   let reached = begin;
   for (const [start = 0, stop = 0] of spans) {
-    if (start > reached + SLACK && start > first && reached < last) {
+    if (start > reached + CLOCK_TOLERANCE_MS && start > first && reached < last) {
       said.push(['unchecked', `no log has the time from ${between(reached, start)}: is a file missing?`]);
     }
     reached = Math.max(reached, stop);
@@ -165,7 +166,7 @@ function callFindings(
   } else if (logged > 0) {
     said.push(['note', `${found.length} of ${logged} calls are in the logs`]);
   }
-  for (const { seq, request } of missing) said.push(['fail', `in no log: ${request} (line ${seq} of the record)`]);
+  for (const { seq, request } of missing) said.push(['error', `in no log: ${request} (line ${seq} of the record)`]);
   if (unsure.length > 0) {
     const why = asked === undefined ? '' : ` The server did not tell them: ${asked}.`;
     const cause = isVault2
@@ -199,7 +200,7 @@ function otherFinding(one: OtherOperation, alone: boolean): Said {
   const result = one.completed === true ? 'completed' : 'not completed';
   const how = one.completed === undefined ? 'result not logged' : result;
   const what = `${one.kind}, ${clock(one.from)}${who}${address}, ${counted(one.calls, 'call', 'calls')}, ${how}`;
-  if (one.meanwhile) return ['fail', `no record explains this: ${what}`];
+  if (one.meanwhile) return ['error', `no record explains this: ${what}`];
   // Whoever has one record alone cannot know of other ceremonies.
   return [alone ? 'note' : 'unchecked', `at another time, and in no record beside this one: ${what}`];
 }

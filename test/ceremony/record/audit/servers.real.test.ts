@@ -4,10 +4,9 @@ import { basename, dirname, join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { command } from '../../../../src/ceremony/commands/ceremony/verify.ts';
 import { RecordedCeremonies } from '../../../../src/ceremony/record/audit/ceremonies.ts';
-import { askAuditHashes } from '../../../../src/ceremony/record/audit/hashes.ts';
 import { type AuditOptions, verifyAudit } from '../../../../src/ceremony/record/audit/verify.ts';
 import { openLog } from '../../../../src/vault/audit/read.ts';
-import type { Verification } from '../../../../src/ceremony/record/verify.ts';
+import type { VerificationJson } from '../../../../src/ceremony/record/verify.ts';
 import type { Command } from '../../../../src/cli/command.ts';
 import { Secret } from '../../../../src/core/secret.ts';
 import type { AuditEntry } from '../../../../src/vault/audit/entry.ts';
@@ -26,6 +25,7 @@ import { planOf } from '../../../support/root-token.ts';
 import { prepareRotation, restarting, rosterOf, rotationScript } from '../../../support/rotation.ts';
 import { FLAVOUR, PATHS, SERVER } from '../../../support/server.ts';
 import { capture } from '../../commands/ceremony/context.ts';
+import { askAuditHashes } from '../../../../src/vault/audit/hashes.ts';
 
 describe(`records of ceremonies and the audit log of ${SERVER}`, () => {
   const extra = FLAVOUR === 'openbao' ? 'unsafe_allow_api_audit_creation = true' : '';
@@ -48,14 +48,14 @@ describe(`records of ceremonies and the audit log of ${SERVER}`, () => {
     return kept;
   }
 
-  async function verify(folder: string): Promise<{ readonly verification: Verification; readonly said: string }> {
+  async function verify(folder: string): Promise<{ readonly verification: VerificationJson; readonly said: string }> {
     const { context, lines, results } = capture(dirname(folder));
     await command.run(context, { audit: [log] } as unknown as Parameters<Command['run']>[1], [folder]);
-    return { verification: results[0] as Verification, said: lines.join('\n') };
+    return { verification: results[0] as VerificationJson, said: lines.join('\n') };
   }
 
   /** What is not as it should be in the logs; nobody signs in these tests. */
-  const wrongIn = ({ findings }: Pick<Verification, 'findings'>): readonly string[] =>
+  const wrongIn = ({ findings }: Pick<VerificationJson, 'findings'>): readonly string[] =>
     findings.flatMap(({ about, outcome, text }) =>
       about === 'audit log' && (outcome === 'fail' || outcome === 'unchecked') ? [`${outcome}: ${text}`] : [],
     );

@@ -10,6 +10,7 @@ import { makeRules } from '../../../../src/watch/rules.ts';
 import { type Memory, Watcher } from '../../../../src/watch/watcher.ts';
 import { temporaryFolder } from '../../../support/cluster.ts';
 import { call, hmac, idle, recordOf, text } from './samples.ts';
+import { toVerifyFindingJson } from '../../../../src/ceremony/record/finding.ts';
 
 /* Logs of Vault 2 that real servers take too long to write: hours apart, of peers whose clocks differ, with parts missing. */
 
@@ -45,7 +46,7 @@ async function problems(
   for (const [index, log] of logs.entries()) await writeFile(files[index] ?? '', text(log));
   const others = (): Promise<[]> => Promise.resolve([]);
   const { findings } = await verifyAudit({ lines: recordOf('own', 0, ...events), logs: files.map(openLog), others });
-  return findings.flatMap(({ outcome, text: said }) => (outcome === 'ok' ? [] : [`${outcome}: ${said}`]));
+  return findings.map(toVerifyFindingJson).flatMap(({ outcome, text: said }) => (outcome === 'ok' ? [] : [`${outcome}: ${said}`]));
 }
 
 describe('a record and the log of Vault 2', () => {

@@ -8,6 +8,7 @@ import { type AuditOptions, type AuditResult, verifyAudit } from '../../../../sr
 import { openLog } from '../../../../src/vault/audit/read.ts';
 import type { AuditEntry } from '../../../../src/vault/audit/entry.ts';
 import { call, hmac, idle, loggedToken, recordOf, rootToken, text } from './samples.ts';
+import { toVerifyFindingJson } from '../../../../src/ceremony/record/finding.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'quorate-logs-'));
 afterAll(() => {
@@ -30,7 +31,7 @@ async function compare(
 ): Promise<AuditResult & { readonly wrong: readonly string[] }> {
   const others = (): Promise<[]> => Promise.resolve([]);
   const result = await verifyAudit({ lines: record, logs: logs.map(write).map(openLog), others, ...options });
-  const wrong = result.findings.flatMap(({ outcome, text: said }) =>
+  const wrong = result.findings.map(toVerifyFindingJson).flatMap(({ outcome, text: said }) =>
     outcome === 'fail' || outcome === 'unchecked' ? [`${outcome}: ${said}`] : [],
   );
   return { ...result, wrong };
