@@ -3,7 +3,7 @@ import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } f
 import { basename, join } from 'node:path';
 import { defineConfig, type Plugin } from 'rolldown';
 import { licencesOf } from './bin/licences.ts';
-import { manualPage } from './bin/man.ts';
+import { renderManPage } from './bin/reference/man-page.ts';
 import { startFile } from './bin/start.ts';
 
 /*
@@ -81,7 +81,7 @@ const finish: Plugin = {
     const chunks = Object.values(bundle).filter((part) => part.type === 'chunk');
     writeFileSync(join(dist, 'THIRD-PARTY-LICENSES.txt'), licencesOf(chunks.flatMap(({ moduleIds }) => moduleIds)));
     writeFileSync(join(dist, 'quorate.cjs'), startFile);
-    writeFileSync(join(dist, 'quorate.1'), await manualPage(version));
+    writeFileSync(join(dist, 'quorate.1'), await renderManPage(version));
     const early = new Set(['main', 'rolldown-runtime', ...loadedTogether.map(({ name }) => name)]);
     const names = chunks.filter(({ name }) => early.has(name)).map(({ fileName }) => basename(fileName));
     // No flags but these, as when it is read.

@@ -49,7 +49,7 @@ const role = loginSchema(
 export type AccessRole = v.InferOutput<typeof role>;
 
 /** What `quorate access setup` makes true on the server. */
-const accessSchema = v.pipe(
+export const accessSchema = v.pipe(
   v.strictObject({
     name,
     'network': v.optional(network, []),

@@ -9,6 +9,7 @@ import { version } from '../core/build.ts';
 import { EXIT, QuorateError } from '../core/errors.ts';
 import type { Format } from './terminal/terminal.ts';
 import { resetServerCli } from '../vault/server-cli.ts';
+import { suggestFormatOption, suggestNestedCommands } from './command-line/suggestions.ts';
 
 /** `-help` is how the servers' own CLIs are asked. */
 const HELP = new Set(['--help', '-h', '-help']);
@@ -72,7 +73,7 @@ export async function runCommandLine(
       if (error.code === 'commander.help') return asksForHelp ? EXIT.done : EXIT.usage;
     }
     const forgotten = end === -1 && failure !== undefined;
-    const known = error instanceof CommanderError ? await usageError(error, { words: own, path, forgotten }) : error;
+    const known = error instanceof CommanderError ? await usageError(error, { table, words: own, path, forgotten }) : error;
     throw known instanceof QuorateError && failure !== undefined ? known.endingWith(failure) : known;
   }
 }
@@ -105,6 +106,7 @@ function singleDash(words: readonly string[]): QuorateError | undefined {
 }
 
 interface Unread {
+  readonly table: Readonly<Record<string, Entry>>;
   readonly words: readonly string[];
   /** The names that commander found. */
   readonly path: readonly string[];
@@ -113,12 +115,15 @@ interface Unread {
 }
 
 /** What is wrong with words that commander cannot read. */
-async function usageError(error: CommanderError, { words, path, forgotten }: Unread): Promise<QuorateError> {
+async function usageError(error: CommanderError, { table, words, path, forgotten }: Unread): Promise<QuorateError> {
   const foreign = path.length > 0 ? undefined : (await import('./command-line/foreign.ts')).foreignCommand(words);
   const better = foreign ?? singleDash(words);
   if (better !== undefined) return better;
   // Commander's guess at what was meant. Names of ours alone stand in it.
-  const guess = /Did you mean [^?\n]+\?/.exec(error.message)?.[0];
+  const similar = /Did you mean [^?\n]+\?/.exec(error.message)?.[0];
+  const [, kind, unknown = ''] = /^error: unknown (command|option) '([^']*)'/.exec(error.message) ?? [];
+  const nested = kind === 'command' && path.length === 0 ? suggestNestedCommands(table, unknown) : undefined;
+  const guess = nested ?? (forgotten ? undefined : suggestFormatOption(unknown)) ?? similar;
   const separator = forgotten && error.code === 'commander.unknownOption' ? 'Write -- in front of the program. ' : '';
   const help = `${separator}See: quorate ${[...path, '--help'].join(' ')}`;
   return new QuorateError('usage', plainMessage(error), { hint: guess === undefined ? help : `${guess} ${help}` });

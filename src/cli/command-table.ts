@@ -2,63 +2,89 @@ import type { Entry } from './command.ts';
 import { EXIT } from '../core/errors.ts';
 import type { Streams } from './context.ts';
 
-/** The whole command line on one screen. */
+/** All commands, in the order and groups of `quorate help`. */
 export const COMMANDS: Readonly<Record<string, Entry>> = {
-  'status': {
-    group: 'A running cluster',
-    summary: 'Show every peer: seal, progress, version, leader',
-    load: () => import('../ceremony/commands/status.ts'),
-  },
-  'adopt': {
-    group: 'A running cluster',
-    summary: 'Use quorate with a cluster that you have already',
-    load: () => import('../ceremony/commands/adopt.ts'),
-  },
-  'watch': {
-    group: 'A running cluster',
-    summary: 'Find who touched the keys outside a ceremony',
-    load: () => import('../watch/commands/watch.ts'),
+  'rehearse': {
+    group: 'Set up a cluster',
+    summary: 'Practise a ceremony or demo on a temporary local cluster',
+    load: () => import('../rehearsal/commands/rehearse.ts'),
   },
   'init': {
-    group: 'Ceremonies',
+    group: 'Set up a cluster',
     summary: 'Initialise a new cluster',
     load: () => import('../ceremony/commands/init.ts'),
   },
+  'adopt': {
+    group: 'Set up a cluster',
+    summary: 'Start using quorate with an existing cluster',
+    load: () => import('../ceremony/commands/adopt.ts'),
+  },
+  'hsm': {
+    group: 'Set up a cluster',
+    summary: 'Set up, test and rotate the HSM keys for auto-unseal',
+    commands: {
+      tokens: {
+        summary: 'List the tokens of a PKCS#11 library',
+        load: () => import('../hsm/commands/tokens.ts'),
+      },
+      init: { summary: 'Initialise a token with a label and PINs', load: () => import('../hsm/commands/init.ts') },
+      keygen: {
+        summary: 'Generate a non-extractable key on a token',
+        load: () => import('../hsm/commands/keygen.ts'),
+      },
+      inspect: {
+        summary: 'List the keys on a token, and their usable mechanisms',
+        load: () => import('../hsm/commands/inspect.ts'),
+      },
+      test: { summary: 'Test that a key works for auto-unseal', load: () => import('../hsm/commands/test.ts') },
+      config: {
+        summary: "Generate a seal stanza, or check a server's configuration",
+        load: () => import('../hsm/commands/config.ts'),
+      },
+      doctor: {
+        summary: 'Diagnose the path from server to HSM, and suggest fixes',
+        load: () => import('../hsm/commands/doctor.ts'),
+      },
+      rotate: {
+        summary: "Rotate a seal's key, and verify that it is in use",
+        load: () => import('../hsm/commands/rotate.ts'),
+      },
+      plugin: {
+        summary: "Install quorate-kms, the seal plugin for OpenBao",
+        load: () => import('../hsm/commands/plugin.ts'),
+      },
+    },
+  },
+  'status': {
+    group: 'Operate a cluster',
+    summary: 'Show seal status, version and role of every peer',
+    load: () => import('../ceremony/commands/status.ts'),
+  },
   'unseal': {
-    group: 'A running cluster',
-    summary: 'Unseal every sealed peer',
+    group: 'Operate a cluster',
+    summary: 'Unseal every sealed peer with unseal key shares',
     load: () => import('../ceremony/commands/unseal.ts'),
   },
-  'root-token': {
-    group: 'Ceremonies',
-    summary: 'Use a root token for one reviewed plan, then revoke it',
-    load: () => import('../ceremony/commands/root-token.ts'),
-  },
-  'rotate-keyring': {
-    group: 'Ceremonies',
-    summary: 'Rotate the encryption key for new writes',
-    load: () => import('../ceremony/commands/rotate-keyring.ts'),
-  },
   'seal': {
-    group: 'A running cluster',
-    summary: 'Seal every peer, once an unseal quorum is at hand',
+    group: 'Operate a cluster',
+    summary: 'Seal every peer, after checking it can be unsealed',
     load: () => import('../ceremony/commands/seal.ts'),
   },
   'restart': {
-    group: 'A running cluster',
+    group: 'Operate a cluster',
     summary: 'Restart or upgrade the peers one at a time',
     load: () => import('../ceremony/commands/restart.ts'),
   },
   'snapshot': {
-    group: 'A running cluster',
+    group: 'Operate a cluster',
     summary: 'Save, verify and restore Raft snapshots',
     commands: {
       save: {
-        summary: 'Save a checked snapshot with a manifest, and delete old ones',
+        summary: 'Save and verify a snapshot, and delete old ones',
         load: () => import('../ceremony/commands/snapshot/save.ts'),
       },
       verify: {
-        summary: 'Check a snapshot, and prove that its shares open it',
+        summary: 'Verify a snapshot, and that its key shares unseal it',
         load: () => import('../ceremony/commands/snapshot/verify.ts'),
       },
       restore: {
@@ -67,39 +93,44 @@ export const COMMANDS: Readonly<Record<string, Entry>> = {
       },
     },
   },
-  'drill': {
-    group: 'A running cluster',
-    summary: 'Prove that custodians can unseal; changes nothing',
-    load: () => import('../ceremony/commands/drill.ts'),
-  },
-  'rotate-root-key': {
-    group: 'Ceremonies',
-    summary: 'Issue new unseal shares',
-    load: () => import('../ceremony/commands/rotate-root-key.ts'),
-  },
-  'rotate-recovery-key': {
-    group: 'Ceremonies',
-    summary: 'Issue new recovery shares (clusters with auto-unseal)',
-    load: () => import('../ceremony/commands/rotate-recovery-key.ts'),
-  },
-  'migrate-seal': {
-    group: 'Ceremonies',
-    summary: 'Migrate to another seal without downtime',
-    load: () => import('../ceremony/commands/migrate-seal.ts'),
-  },
   'recover': {
-    group: 'Ceremonies',
+    group: 'Operate a cluster',
     summary: 'Restore a sealed cluster after a failed rotation',
     load: () => import('../ceremony/commands/recover.ts'),
   },
-  'rehearse': {
-    group: 'Ceremonies',
-    summary: 'Practise every ceremony on a temporary local cluster',
-    load: () => import('../rehearsal/commands/rehearse.ts'),
+  'rotate-root-key': {
+    group: 'Run key ceremonies',
+    summary: 'Rotate the root key and issue new unseal keys (rekey)',
+    load: () => import('../ceremony/commands/rotate-root-key.ts'),
+  },
+  'rotate-recovery-key': {
+    group: 'Run key ceremonies',
+    summary: 'Issue new recovery keys (clusters with auto-unseal)',
+    load: () => import('../ceremony/commands/rotate-recovery-key.ts'),
+  },
+  'rotate-keyring': {
+    group: 'Run key ceremonies',
+    summary: 'Rotate the encryption key for new writes',
+    load: () => import('../ceremony/commands/rotate-keyring.ts'),
+  },
+  'root-token': {
+    group: 'Run key ceremonies',
+    summary: 'Generate a root token for one plan, then revoke it',
+    load: () => import('../ceremony/commands/root-token.ts'),
+  },
+  'migrate-seal': {
+    group: 'Run key ceremonies',
+    summary: 'Migrate to another seal without downtime',
+    load: () => import('../ceremony/commands/migrate-seal.ts'),
+  },
+  'drill': {
+    group: 'Run key ceremonies',
+    summary: 'Test that the custodians can unseal; changes nothing',
+    load: () => import('../ceremony/commands/drill.ts'),
   },
   'ceremony': {
-    group: 'Ceremonies',
-    summary: 'Write, check and run scripts; sign and verify records',
+    group: 'Run key ceremonies',
+    summary: 'Write, run and join ceremonies; verify their records',
     commands: {
       list: { summary: 'List the kinds of ceremony', load: () => import('../ceremony/commands/ceremony/list.ts') },
       new: { summary: 'Write a script to edit', load: () => import('../ceremony/commands/ceremony/new.ts') },
@@ -113,7 +144,7 @@ export const COMMANDS: Readonly<Record<string, Entry>> = {
         load: () => import('../ceremony/commands/ceremony/resume.ts'),
       },
       records: {
-        summary: 'List the records here, and how to resume unfinished ones',
+        summary: 'List ceremony records, and how to resume unfinished ones',
         load: () => import('../ceremony/commands/ceremony/records.ts'),
       },
       join: {
@@ -132,11 +163,11 @@ export const COMMANDS: Readonly<Record<string, Entry>> = {
     },
   },
   'custodian': {
-    group: 'Ceremonies',
-    summary: 'Create your keys, keep your shares, sign rosters',
+    group: 'Run key ceremonies',
+    summary: 'Manage your keys and key shares as a custodian',
     commands: {
       'init': {
-        summary: 'Create your keys, and the public file that scripts name',
+        summary: 'Create your custodian keys and export the public keys',
         load: () => import('../ceremony/commands/custodian/init.ts'),
       },
       'check': {
@@ -144,11 +175,11 @@ export const COMMANDS: Readonly<Record<string, Entry>> = {
         load: () => import('../ceremony/commands/custodian/check.ts'),
       },
       'decrypt': {
-        summary: 'Decrypt your share, or prove that you can',
+        summary: 'Decrypt your share, or test that you can',
         load: () => import('../ceremony/commands/custodian/decrypt.ts'),
       },
       'shares': {
-        summary: 'List your stored shares, and which one is live',
+        summary: 'List your stored shares, and mark the current one',
         load: () => import('../ceremony/commands/custodian/shares.ts'),
       },
       'add-share': {
@@ -164,7 +195,7 @@ export const COMMANDS: Readonly<Record<string, Entry>> = {
         load: () => import('../ceremony/commands/custodian/paper.ts'),
       },
       'enroll': {
-        summary: 'Put a share of a running cluster on its roster',
+        summary: 'Add your existing share to a cluster\'s roster',
         load: () => import('../ceremony/commands/custodian/enroll.ts'),
       },
       'sign': {
@@ -172,7 +203,7 @@ export const COMMANDS: Readonly<Record<string, Entry>> = {
         load: () => import('../ceremony/commands/custodian/sign.ts'),
       },
       'ticket': {
-        summary: 'Issue a token that can give a share to one operation',
+        summary: 'Issue a token that can submit a share to one operation',
         load: () => import('../ceremony/commands/custodian/ticket.ts'),
       },
       'verify': {
@@ -182,38 +213,24 @@ export const COMMANDS: Readonly<Record<string, Entry>> = {
     },
   },
   'exec': {
-    group: 'Databases and HSMs',
-    summary: 'Run a program with secrets that end with it',
+    group: 'Give secrets to jobs and services',
+    summary: 'Run a program with secrets, and revoke them on exit',
     failure: 125,
     load: () => import('../exec/commands/exec.ts'),
   },
-  'secrets': {
-    group: 'Databases and HSMs',
-    summary: 'Find KV secrets that are old, and rotate them',
-    commands: {
-      due: {
-        summary: 'List the secrets that have to be rotated, and their owners',
-        load: () => import('../secrets/commands/due.ts'),
-      },
-      rotate: {
-        summary: 'Store the new value that a program makes',
-        load: () => import('../secrets/commands/rotate.ts'),
-      },
-    },
-  },
   'db': {
-    group: 'Databases and HSMs',
-    summary: 'Get database credentials that end with the job',
+    group: 'Give secrets to jobs and services',
+    summary: 'Issue and revoke short-lived database credentials',
     commands: {
-      'creds': { summary: 'Get one credential, in many formats', load: () => import('../database/commands/creds.ts') },
+      'creds': { summary: 'Issue a credential, and print it or write it to a file', load: () => import('../database/commands/creds.ts') },
       'exec': {
-        summary: 'Run a program with a credential that ends with it',
+        summary: 'Run a program with a credential, and revoke it on exit',
         failure: 125,
         load: () => import('../database/commands/exec.ts'),
       },
-      'renew': { summary: 'Extend leases', load: () => import('../database/commands/renew.ts') },
+      'renew': { summary: 'Renew leases', load: () => import('../database/commands/renew.ts') },
       'revoke': {
-        summary: 'Revoke credentials, and check that they are gone',
+        summary: 'Revoke credentials, and verify the revocation',
         load: () => import('../database/commands/revoke.ts'),
       },
       'leases': {
@@ -221,71 +238,21 @@ export const COMMANDS: Readonly<Record<string, Entry>> = {
         load: () => import('../database/commands/leases.ts'),
       },
       'setup': {
-        summary: 'Create roles, policies and logins from one file',
+        summary: 'Create roles, policies and auth roles from one file',
         load: () => import('../database/commands/setup.ts'),
       },
       'doctor': {
-        summary: 'Check a role, its revocation, and what was left behind',
+        summary: 'Test a role and its revocation, and find orphaned users',
         load: () => import('../database/commands/doctor.ts'),
       },
       'rotate-root': {
-        summary: "Rotate the connection's own password, and prove it",
+        summary: "Rotate and verify the connection's root password",
         load: () => import('../database/commands/rotate-root.ts'),
       },
     },
   },
-  'hsm': {
-    group: 'Databases and HSMs',
-    summary: 'Set up, test and rotate the HSM keys behind a seal',
-    commands: {
-      tokens: {
-        summary: 'List the tokens that a PKCS#11 library sees',
-        load: () => import('../hsm/commands/tokens.ts'),
-      },
-      init: { summary: 'Give a token its label and its PINs', load: () => import('../hsm/commands/init.ts') },
-      keygen: {
-        summary: 'Generate a key that never leaves the token',
-        load: () => import('../hsm/commands/keygen.ts'),
-      },
-      inspect: {
-        summary: 'List the keys on a token, and what each is fit for',
-        load: () => import('../hsm/commands/inspect.ts'),
-      },
-      test: { summary: 'Test that a key does what a seal needs', load: () => import('../hsm/commands/test.ts') },
-      config: {
-        summary: "Write the seal's stanzas, or check a server's",
-        load: () => import('../hsm/commands/config.ts'),
-      },
-      doctor: {
-        summary: 'Check everything from server to HSM, and name the fix',
-        load: () => import('../hsm/commands/doctor.ts'),
-      },
-      rotate: {
-        summary: "Rotate a seal's key, and prove that it is in use",
-        load: () => import('../hsm/commands/rotate.ts'),
-      },
-      plugin: {
-        summary: "Install quorate-kms, OpenBao's plugin for a seal",
-        load: () => import('../hsm/commands/plugin.ts'),
-      },
-    },
-  },
-  'edge': {
-    group: 'A running cluster',
-    summary: 'Check the proxies and rate limits in front of it',
-    commands: {
-      check: {
-        summary: 'Check from outside that the edge holds, and name the fix',
-        load: () => import('../edge/commands/check.ts'),
-      },
-      refresh: {
-        summary: 'Bring block lists and countries to the running proxy',
-        load: () => import('../edge/commands/refresh.ts'),
-      },
-    },
-  },
   'access': {
-    group: 'A running cluster',
+    group: 'Give secrets to jobs and services',
     summary: 'Issue API keys that work only from your networks',
     commands: {
       setup: {
@@ -300,11 +267,11 @@ export const COMMANDS: Readonly<Record<string, Entry>> = {
         summary: 'Issue, list, rotate and revoke the keys of a role',
         commands: {
           issue: {
-            summary: 'Make a new key, and write it to a file',
+            summary: 'Issue a new key, and write it to a file',
             load: () => import('../access/commands/key/issue.ts'),
           },
           list: {
-            summary: 'Show who has a key, and which expire',
+            summary: 'List the keys, their owners and their expiry',
             load: () => import('../access/commands/key/list.ts'),
           },
           rotate: {
@@ -312,23 +279,37 @@ export const COMMANDS: Readonly<Record<string, Entry>> = {
             load: () => import('../access/commands/key/rotate.ts'),
           },
           revoke: {
-            summary: 'Revoke keys, and check that they are gone',
+            summary: 'Revoke keys, and verify the revocation',
             load: () => import('../access/commands/key/revoke.ts'),
           },
         },
       },
     },
   },
+  'secrets': {
+    group: 'Give secrets to jobs and services',
+    summary: 'Find and rotate old KV secrets',
+    commands: {
+      due: {
+        summary: 'List the secrets that are due for rotation, and their owners',
+        load: () => import('../secrets/commands/due.ts'),
+      },
+      rotate: {
+        summary: 'Rotate a secret, with a new value from a program',
+        load: () => import('../secrets/commands/rotate.ts'),
+      },
+    },
+  },
   'shares': {
-    group: 'MPC wallets',
+    group: 'Run MPC nodes',
     summary: 'Store, refresh and back up the key shares of MPC nodes',
     commands: {
       'setup': {
-        summary: 'Create the mounts, policies and logins of the nodes',
+        summary: 'Create the mounts, policies and auth roles of the nodes',
         load: () => import('../wallet/commands/shares/setup.ts'),
       },
       'enroll': {
-        summary: "Create a node's signing key, and show what to pin",
+        summary: "Create a node's signing key, and print its public key",
         load: () => import('../wallet/commands/shares/enroll.ts'),
       },
       'put': { summary: "Encrypt and store this node's share", load: () => import('../wallet/commands/shares/put.ts') },
@@ -345,23 +326,23 @@ export const COMMANDS: Readonly<Record<string, Entry>> = {
         load: () => import('../wallet/commands/shares/verify.ts'),
       },
       'refresh': {
-        summary: 'Bring the nodes to the next epoch',
+        summary: 'Refresh the key shares, starting a new epoch',
         load: () => import('../wallet/commands/shares/refresh.ts'),
       },
       'confirm': {
-        summary: 'Prove that new shares sign, and retire the old ones',
+        summary: 'Verify that the new shares sign, and retire the old ones',
         load: () => import('../wallet/commands/shares/confirm.ts'),
       },
       'revert': {
-        summary: 'Go back to the shares of an earlier epoch',
+        summary: 'Revert to the shares of an earlier epoch',
         load: () => import('../wallet/commands/shares/revert.ts'),
       },
       'backup': {
-        summary: "Back this node's share up to its custodians",
+        summary: "Back up this node's share, encrypted to its custodians",
         load: () => import('../wallet/commands/shares/backup.ts'),
       },
       'drill': {
-        summary: 'Prove that a custodian can open their piece of a backup',
+        summary: 'Test that a custodian can decrypt their backup piece',
         load: () => import('../wallet/commands/shares/drill.ts'),
       },
       'restore': {
@@ -375,8 +356,8 @@ export const COMMANDS: Readonly<Record<string, Entry>> = {
     },
   },
   'node': {
-    group: 'MPC wallets',
-    summary: 'Start an MPC node, and let the nodes trust each other',
+    group: 'Run MPC nodes',
+    summary: 'Start an MPC node, and manage its TLS certificates',
     commands: {
       boot: {
         summary: 'Start a node with its verified key share',
@@ -389,33 +370,52 @@ export const COMMANDS: Readonly<Record<string, Entry>> = {
     },
   },
   'separation': {
-    group: 'MPC wallets',
-    summary: 'Prove that nobody can reach too many key shares',
+    group: 'Run MPC nodes',
+    summary: 'Prove that no identity can read too many key shares',
     commands: {
       export: {
-        summary: 'Export who can reach what on a cluster, signed',
+        summary: 'Export a cluster\'s policies and identities, signed',
         load: () => import('../wallet/commands/separation/export.ts'),
       },
       prove: {
-        summary: 'Join the exports, and find who can reach too much',
+        summary: 'Find identities that can read too many key shares',
         load: () => import('../wallet/commands/separation/prove.ts'),
       },
     },
   },
+  'watch': {
+    group: 'Monitor and protect',
+    summary: 'Monitor audit logs and alert on suspicious activity',
+    load: () => import('../watch/commands/watch.ts'),
+  },
+  'edge': {
+    group: 'Monitor and protect',
+    summary: 'Test the proxies and rate limits in front of a cluster',
+    commands: {
+      check: {
+        summary: 'Test the proxies and rate limits from a client',
+        load: () => import('../edge/commands/check.ts'),
+      },
+      refresh: {
+        summary: 'Update HAProxy\'s IP and country blocklists',
+        load: () => import('../edge/commands/refresh.ts'),
+      },
+    },
+  },
   'deploy': {
-    group: 'MPC wallets',
-    summary: 'Write what nodes, and the proxies of a cluster, run with',
+    group: 'Monitor and protect',
+    summary: 'Generate systemd, Kubernetes and HAProxy configuration',
     commands: {
       systemd: {
-        summary: "Write the hardened unit of a wallet's node, or of the watch",
+        summary: "Generate a systemd unit for an MPC node or quorate watch",
         load: () => import('../wallet/commands/deploy/systemd.ts'),
       },
       kubernetes: {
-        summary: 'Write manifests of nodes in their own namespaces',
+        summary: 'Generate Kubernetes manifests for MPC nodes',
         load: () => import('../wallet/commands/deploy/kubernetes.ts'),
       },
       haproxy: {
-        summary: "Write a cluster's proxy, listeners and rate limits",
+        summary: "Generate HAProxy, listener and rate limit configuration",
         load: () => import('../edge/commands/haproxy.ts'),
       },
     },
@@ -426,11 +426,11 @@ export const COMMANDS: Readonly<Record<string, Entry>> = {
   },
 };
 
-/** Also as the servers' own CLIs are asked. */
+/** Includes the spellings that `bao` and `vault` accept. */
 const VERSION: readonly string[] = ['--version', '-V', 'version', '-version', '-v'];
 
 /**
- * Runs one command line and returns its exit status. The only place where errors become words and numbers.
+ * Runs one command line and returns its exit status. Errors become messages and exit statuses only here.
  * @param argv the words after `quorate`.
  */
 export async function main(argv: readonly string[], streams: Streams): Promise<number> {
@@ -448,7 +448,7 @@ export async function main(argv: readonly string[], streams: Streams): Promise<n
   }
 }
 
-/** Says on `stderr` why what belongs on standard output could not be written there. */
+/** Reports a failed write to standard output on `stderr`. */
 export async function reportUnsaid(error: Error, stderr: Streams['stderr']): Promise<void> {
   const { unsaidLines } = await import('./terminal/errors.ts');
   stderr.write(unsaidLines(error));

@@ -185,7 +185,7 @@ export async function createContext(
     get prompts() {
       return (prompts ??= createPrompts(streams));
     },
-    config: () => (config ??= readConfig(cwd, options.config)),
+    config: () => (config ??= readConfig(cwd, options.config, output)),
     unwritten: async () => {
       config = undefined;
       return (await import('./connect-cluster/unwritten.ts')).unwritten(env, cwd, options.config, keep, signal);
@@ -278,8 +278,13 @@ export async function createContext(
   return context;
 }
 
-async function readConfig(cwd: string, named: string | undefined): Promise<Config | undefined> {
+async function readConfig(cwd: string, named: string | undefined, output: Output): Promise<Config | undefined> {
   // Without a file there is nothing to check, and the checker need not be loaded.
-  if (named === undefined && !existsSync(join(cwd, 'quorate.yaml'))) return undefined;
+  if (named === undefined && !existsSync(join(cwd, 'quorate.yaml'))) {
+    if (existsSync(join(cwd, 'quorate.yml'))) {
+      output.warn('quorate.yml is ignored: rename it to quorate.yaml, or pass --config quorate.yml');
+    }
+    return undefined;
+  }
   return (await import('../config/config.ts')).findConfig(cwd, named);
 }

@@ -99,7 +99,7 @@ const policy = v.strictObject({
   'longest-wait-minutes': v.optional(v.pipe(v.number(), v.minValue(0), v.maxValue(10_000)), 240),
 });
 
-const schema = v.pipe(
+export const configSchema = v.pipe(
   v.strictObject({
     clusters: v.pipe(
       v.record(name, cluster),
@@ -138,7 +138,7 @@ export type ClusterConfig = v.InferOutput<typeof cluster>;
 export type WalletConfig = v.InferOutput<typeof wallet>;
 export type Policy = v.InferOutput<typeof policy>;
 
-export interface Config extends v.InferOutput<typeof schema> {
+export interface Config extends v.InferOutput<typeof configSchema> {
   /** The file it came from, and the folder that its relative paths start from. */
   readonly file: string;
   readonly folder: string;
@@ -152,7 +152,7 @@ export interface Config extends v.InferOutput<typeof schema> {
 export async function loadConfig(file: string): Promise<Config> {
   const text = await readText(file);
   const folder = dirname(resolve(file));
-  const config = parseDocument(text, schema, { file });
+  const config = parseDocument(text, configSchema, { file });
   const clusters = Object.fromEntries(
     Object.entries(config.clusters).map(([key, one]) => [key, withAbsolutePaths(one, folder)]),
   );

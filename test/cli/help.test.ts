@@ -68,7 +68,7 @@ describe('as other programs are asked', () => {
       const at = lines.findIndex((line) => line.startsWith(`  ${name} `));
       expect(lines[at + 1], name).toMatch(/^(?:$| {2}[a-z])/);
     }
-    expect(lines.length).toBeLessThan(50);
+    expect(lines.length).toBeLessThan(55);
   });
 });
 
@@ -94,6 +94,11 @@ describe('what is used wrongly', () => {
     ['statsu --help', 'Did you mean status?'],
     ['help statsu', 'Did you mean status?'],
     ['ceremony chekc x', 'Did you mean check?'],
+    ['join', 'Did you mean quorate ceremony join?'],
+    ['doctor', 'quorate hsm doctor, or quorate db doctor'],
+    ['issue', 'Did you mean quorate access key issue?'],
+    ['status --json', 'Did you mean --format json?'],
+    ['--yaml status', 'Did you mean --format yaml?'],
     ['operator init -key-shares=5', 'quorate init'],
     ['operator unseal -help', 'quorate unseal'],
     ['operator rekey -init', 'quorate rotate-root-key'],

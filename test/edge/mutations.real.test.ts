@@ -1,4 +1,5 @@
 import { readFile } from 'node:fs/promises';
+import { isDeepStrictEqual } from 'node:util';
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { Untested } from '../../src/edge/check/report.ts';
 import type { FindingJson } from '../../src/core/finding.ts';
@@ -24,6 +25,7 @@ import {
   type Rule,
   type Scene,
 } from './mutations.ts';
+import { at } from '../support/http.ts';
 
 interface Case {
   readonly line: Line;
@@ -97,14 +99,39 @@ describe(`quorate edge check against a broken edge, before three peers of ${SERV
   }
 
   async function expectOutcome(config: string, outcome: Outcome, label: string): Promise<void> {
-    const { status, outcomes } = await check(config);
+    expectResult(await check(config), outcome, label);
+  }
+
+  function expectResult({ status, outcomes }: Awaited<ReturnType<typeof check>>, outcome: Outcome, label: string): void {
     expect.soft(outcomes, label).toContainEqual(outcome);
     expect.soft(status === 0, `${label}: ${JSON.stringify(outcomes)}`).toBe('untested' in outcome);
   }
 
-  /** The expected outcomes depend on which peer is active, and a busy machine can cause an election. */
-  async function updateScene(): Promise<void> {
-    scene = { ...scene, active: live().cluster.peers[await findActive()]?.name ?? '' };
+  /** Identifies the active node's term: it changes with every election, also if the same node wins. */
+  async function readLeadership(): Promise<{ active: string; since: unknown }> {
+    const index = await findActive();
+    const { body } = await callPeer(live().cluster, index, 'GET', 'sys/leader');
+    return { active: live().cluster.peers[index]?.name ?? '', since: at(body, 'active_time') };
+  }
+
+  /**
+   * Runs the cases that `list` builds for the current scene. Their outcomes depend on which peer is active, and a busy
+   * machine can cause an election: then the results are discarded, and the cases are built and run again.
+   */
+  async function expectOutcomes(list: () => readonly (Case & { config: string })[]): Promise<void> {
+    for (let attempt = 1; ; attempt += 1) {
+      const before = await readLeadership();
+      scene = { ...scene, active: before.active };
+      const results = [];
+      for (const one of list()) results.push({ ...one, result: await check(one.config) });
+      if (attempt < 3 && !isDeepStrictEqual(await readLeadership(), before)) continue;
+      expect(results).not.toEqual([]);
+      for (const { line, broken, outcome, result } of results) {
+        expect(broken).not.toBe(line.text);
+        expectResult(result, outcome, `${line.section}: ${line.text} -> ${broken}`);
+      }
+      return;
+    }
   }
 
   beforeAll(async () => {
@@ -185,28 +212,19 @@ describe(`quorate edge check against a broken edge, before three peers of ${SERV
   });
 
   it.for(RULES)('reports haproxy.cfg, $section: $pattern', async (rule) => {
-    await updateScene();
-    const cases = listCases(rule, edge.config);
-    expect(cases).not.toEqual([]);
-    for (const { line, broken, outcome } of cases) {
-      expect(broken).not.toBe(line.text);
-      await expectOutcome(replaceLine(edge.config, line, broken), outcome, `${line.text} -> ${broken}`);
-    }
+    await expectOutcomes(() =>
+      listCases(rule, edge.config).map((one) => ({ ...one, config: replaceLine(edge.config, one.line, one.broken) })),
+    );
   });
 
   it('reports each broken line of the listeners', async () => {
-    await updateScene();
+await expectOutcomes(() => {
     const standby = edge.edge.frontends.find(({ peer }) => peer !== scene.active)?.peer;
     // With a TLS error at the active node the login may already fail, depending on the order of the peers.
-    const cases = brokenListeners.filter(
+return brokenListeners.filter(
       ({ peer, outcome }) => peer === ('fault' in outcome && outcome.fault === 'door' ? standby : scene.active),
-    );
-    expect(cases).not.toEqual([]);
-    for (const { line, broken, outcome, correctPort, port } of cases) {
-      expect(broken).not.toBe(line.text);
-      const config = edge.config.replaceAll(`:${correctPort} `, `:${port} `);
-      await expectOutcome(config, outcome, `${line.section}: ${line.text} -> ${broken}`);
-    }
+    ).map((one) => ({ ...one, config: edge.config.replaceAll(`:${one.correctPort} `, `:${one.port} `) }));
+});
   });
 
   it('reports an exemption or another quota that lifts a limit', async () => {

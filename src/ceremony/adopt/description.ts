@@ -4,6 +4,7 @@ import type { ClusterConfig } from '../../config/config.ts';
 import { renderYaml } from '../../core/documents/document.ts';
 import { appendYaml, hasEntry } from '../../core/documents/append.ts';
 import type { Located } from './locate.ts';
+import { addSchemaComment } from '../../core/documents/schema-comment.ts';
 
 /** A cluster as quorate.yaml is to describe it. Files are relative to quorate.yaml. */
 export interface Description {
@@ -30,7 +31,7 @@ export function describeCluster(text: string | undefined, description: Descripti
   const settings = defined({ 'cluster-id': clusterId, roster, auth });
   const located = connection.kubernetes === undefined ? { peers: listed } : {};
   const whole = { [name]: { ...located, ...defined(connection), ...settings } };
-  if (text === undefined) return renderYaml({ clusters: whole }, { comment: ABOUT });
+  if (text === undefined) return addSchemaComment(renderYaml({ clusters: whole }, { comment: ABOUT }), 'quorate');
   if (!hasEntry(text, ['clusters', name])) return appendYaml(text, ['clusters'], whole);
   const more = listed.length === 0 ? text : appendYaml(text, ['clusters', name, 'peers'], listed);
   const missing = Object.entries(settings).filter(([key]) => !hasEntry(text, ['clusters', name, key]));

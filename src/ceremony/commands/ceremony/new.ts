@@ -1,5 +1,6 @@
 import { resolve } from 'node:path';
 import { defineCommand } from '../../../cli/command.ts';
+import { addSchemaComment } from '../../../core/documents/schema-comment.ts';
 
 /** A root-token script that sets up tickets on an existing cluster. */
 const TICKET_SETUP = 'remote-custodians';
@@ -27,7 +28,7 @@ export const command = defineCommand({
     if (kind !== TICKET_SETUP) await loadKind(kind);
     const { text } = await readTemplate(kind);
     const file = resolve(context.cwd, values.output ?? `${kind}.yaml`);
-    await writeExclusive(file, text);
+    await writeExclusive(file, addSchemaComment(text, 'ceremony'));
     context.output.result({ file }, () => [
       file,
       '',

@@ -5,11 +5,10 @@ import { defined } from '../../../core/defined.ts';
 import type { TimedEntry } from '../../../vault/audit/parser.ts';
 import { type LogInput, readLogs } from '../../../vault/audit/read.ts';
 import { isRekeyFromServerLog } from '../../../vault/audit/server-log.ts';
-import type { AuditHashes } from './hashes.ts';
 import { type LoggedCall, LoggedCalls, quorumKind } from './logged.ts';
 import { isNear, type RecordedCeremony, recordedCeremony } from './recorded.ts';
 import { type AuditTie, type LogSpan, type OtherOperation, tie } from './tie.ts';
-import { CLOCK_TOLERANCE_MS } from '../../../vault/audit/hashes.ts';
+import { CLOCK_TOLERANCE_MS, type AuditHashes } from '../../../vault/audit/hashes.ts';
 
 export interface AuditOptions {
   readonly lines: readonly RecordLine[];

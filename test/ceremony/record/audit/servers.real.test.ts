@@ -26,6 +26,7 @@ import { prepareRotation, restarting, rosterOf, rotationScript } from '../../../
 import { FLAVOUR, PATHS, SERVER } from '../../../support/server.ts';
 import { capture } from '../../commands/ceremony/context.ts';
 import { askAuditHashes } from '../../../../src/vault/audit/hashes.ts';
+import { toVerifyFindingJson } from '../../../../src/ceremony/record/finding.ts';
 
 describe(`records of ceremonies and the audit log of ${SERVER}`, () => {
   const extra = FLAVOUR === 'openbao' ? 'unsafe_allow_api_audit_creation = true' : '';
@@ -126,10 +127,12 @@ describe(`records of ceremonies and the audit log of ${SERVER}`, () => {
     const whole = await eventsOf(join(records, await drillIn(records)));
     const released = whole.filter(({ event }) => event !== 'audit.hashes');
     const session = peersOf(live.cluster)[0]!.session(Secret.fromText(token));
-    const compare = async (options: Pick<AuditOptions, 'lines' | 'ask'>): Promise<readonly string[]> =>
-      wrongIn(await verifyAudit({ ...options, logs: [openLog(log)], others: () => Promise.resolve([]) })).filter(
+    const compare = async (options: Pick<AuditOptions, 'lines' | 'ask'>): Promise<readonly string[]> => {
+      const { findings } = await verifyAudit({ ...options, logs: [openLog(log)], others: () => Promise.resolve([]) });
+      return wrongIn({ findings: findings.map(toVerifyFindingJson) }).filter(
         (text) => !text.startsWith('fail: no record explains'),
       );
+    };
     const ask: AuditOptions['ask'] = (text) => askAuditHashes(session, text);
     expect(await compare({ lines: released })).not.toEqual([]);
     // Vault 2 logs an HMAC of the reply, which no server can tell afterwards.

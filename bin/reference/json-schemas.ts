@@ -1,0 +1,39 @@
+import { type JsonSchema, toJsonSchema } from '@valibot/to-json-schema';
+import type * as v from 'valibot';
+import { accessSchema } from '../../src/access/schema.ts';
+import { kindSummaries, loadKind } from '../../src/ceremony/kinds.ts';
+import { plan } from '../../src/ceremony/plan/schema.ts';
+import { configSchema } from '../../src/config/config.ts';
+import { setupSchema } from '../../src/database/setup/schema.ts';
+
+/** Editors get the structure. Checks that JSON Schema cannot express are left to quorate. */
+const convert = (schema: v.GenericSchema): JsonSchema =>
+  toJsonSchema(schema, { typeMode: 'input', errorMode: 'ignore' });
+
+/** Builds the JSON Schemas of the files that users write, by their names in docs/schemas. */
+export async function buildJsonSchemas(): Promise<Readonly<Record<string, JsonSchema>>> {
+  return {
+    'quorate': { title: 'quorate.yaml', ...convert(configSchema) },
+    'ceremony': await buildCeremonySchema(),
+    'plan': { title: 'Plan for quorate root-token', ...convert(plan) },
+    'db-setup': { title: 'File for quorate db setup', ...convert(setupSchema) },
+    'access': { title: 'File for quorate access setup', ...convert(accessSchema) },
+  };
+}
+
+/** With `if` in place of `oneOf`, editors report only the errors of the kind that the script names. */
+async function buildCeremonySchema(): Promise<JsonSchema> {
+  const names = kindSummaries().map(({ name }) => name);
+  const cases = names.map(async (name): Promise<JsonSchema> => {
+    const { $schema: _, ...schema } = convert((await loadKind(name)).schema);
+    return { if: { properties: { ceremony: { const: name } }, required: ['ceremony'] }, then: schema };
+  });
+  return {
+    $schema: 'http://json-schema.org/draft-07/schema#',
+    title: 'Ceremony script for quorate',
+    type: 'object',
+    properties: { ceremony: { enum: names } },
+    required: ['ceremony'],
+    allOf: await Promise.all(cases),
+  };
+}
