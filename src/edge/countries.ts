@@ -48,7 +48,7 @@ export function networksOfCountries(database: Uint8Array, { codes, refused }: Co
   } catch {
     // The library's errors name places in the file.
   }
-  throw new QuorateError('file-invalid', "it is no database of countries in MaxMind's format (.mmdb)");
+  throw new QuorateError('file-invalid', 'the file is not a MaxMind country database (.mmdb)');
 }
 
 function dotted(address: bigint): string {

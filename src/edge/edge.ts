@@ -89,7 +89,7 @@ export function describeEdge(config: Config, cluster: string, described: Cluster
   const leaderPort = given['leader-port'] ?? FIRST_PORT;
   const isFree = frontends.every(({ bind }) => !bind.endsWith(`:${leaderPort}`));
   if (!isFree && given['leader-port'] !== undefined) {
-    throw new QuorateError('usage', `leader-port of ${cluster} is the port of a peer's frontend, too`);
+    throw new QuorateError('usage', `leader-port of ${cluster} conflicts with the port of a peer's frontend`);
   }
   const { logins, credentials } = limits;
   const nodes = Object.entries(config.wallets).flatMap(([wallet, { nodes: all }]) =>
@@ -137,7 +137,7 @@ function describeFrontends(
     const { kind, host, port } = parseAddress(address);
     const serverName = given ?? (servers === undefined && isIP(host) === 0 ? host : undefined);
     if (kind === 'https') return { peer: name, host, port, serverName };
-    throw new QuorateError('usage', `the address of ${name} is not https: its requests could be read on the way`);
+    throw new QuorateError('usage', `the address of ${name} is not https: its requests would travel in plaintext`);
   });
   if (servers === undefined) {
     return addresses.map(({ peer, host, port, serverName }, index) => {
@@ -147,13 +147,13 @@ function describeFrontends(
   }
   const names = peers.map(({ name }) => name);
   const strange = Object.keys(servers).find((name) => !names.includes(name));
-  if (strange !== undefined) throw new QuorateError('usage', `edge: no peer is called ${strange}`);
+  if (strange !== undefined) throw new QuorateError('usage', `edge: servers lists the unknown peer ${strange}`);
   // Frontends on one port differ in their addresses.
   const isByPort = new Set(addresses.map(({ port }) => port)).size === addresses.length;
   const frontends = addresses.map(({ peer, host, port, serverName }) => {
     const server = servers[peer];
     if (server === undefined) {
-      throw new QuorateError('usage', `edge: servers does not say where ${peer} is behind the proxies`);
+      throw new QuorateError('usage', `edge: servers has no backend address for peer ${peer}`);
     }
     const bind = endpoint(isByPort ? listen : host, port);
     const { address, 'port': listener, 'own-port': ownPort, 'clients-port': clientsPort } = server;
@@ -177,8 +177,8 @@ function checkPorts(frontends: readonly PeerFrontend[], hasClients: boolean): vo
   for (const [index, { user, host, port }] of taken.entries()) {
     const other = taken.slice(0, index).find((one) => one.host === host && one.port === port);
     if (other === undefined) continue;
-    throw new QuorateError('usage', `edge: ${user} and ${other.user} both take port ${port} of ${host}`, {
-      hint: '`port` and `clients-port` take the next port too: leave a gap after each.',
+    throw new QuorateError('usage', `edge: ${user} and ${other.user} both use port ${port} of ${host}`, {
+      hint: '`port` and `clients-port` also use the next port, for cluster traffic: leave a gap after each.',
     });
   }
 }

@@ -27,7 +27,7 @@ export function reach(host: string, port: number): Promise<Reached> {
     });
     socket.once('error', ({ code }: NodeJS.ErrnoException) => {
       if (code === 'ENOTFOUND' || code === 'EAI_AGAIN') {
-        reject(new QuorateError('server-unreachable', `${host} is no name that is known here`));
+        reject(new QuorateError('server-unreachable', `cannot resolve the host name ${host}`));
       } else {
         end({ taken: false, how: code === 'ETIMEDOUT' ? 'silent' : 'refused' });
       }

@@ -37,34 +37,34 @@ export async function refresh(
     const last = before.get(name) ?? [];
     const keep = (why: string): void => {
       refused.set(name, last);
-      const kept = last.length === 0 ? 'it refuses nobody' : `its ${last.length} entries of before stay`;
-      findings.push(fault(about, `${why}: ${kept}`, 'Whatever fetches it has to be looked at.'));
+      const kept = last.length === 0 ? 'this list blocks no addresses' : `keeping its ${last.length} previous entries`;
+      findings.push(fault(about, `${why}: ${kept}`, 'Check the job that downloads this list.'));
     };
     try {
       const { networks, tooWide, strange, isSweeping, isBare, age } = await read();
       if (networks.length === 0 && !isBare) {
-        keep('has no address in it');
+        keep('contains no IP addresses');
         continue;
       }
       if (strange > networks.length) {
-        keep('is mostly no addresses');
+        keep('contains mostly invalid entries');
         continue;
       }
       if (isSweeping) {
-        keep('would shut out most of the Internet');
+        keep('would block most of the Internet');
         continue;
       }
       refused.set(name, networks);
       const size = counted(networks.length, 'network', 'networks');
       if (age > oldest) {
-        findings.push(fault(about, `is ${showDuration(age)} old: ${size}`, 'Whatever fetches it has to be looked at.'));
+        findings.push(fault(about, `is ${showDuration(age)} old: ${size}`, 'Check the job that downloads this list.'));
       } else {
         findings.push(ok(about, size));
       }
       if (strange > 0)
-        findings.push(warning(about, `${counted(strange, 'entry is', 'entries are')} no address, and left out`));
+        findings.push(warning(about, `skipped ${counted(strange, 'invalid entry', 'invalid entries')}`));
       if (tooWide.length > 0) {
-        findings.push(warning(about, `too wide to be refused, and left out: ${tooWide.slice(0, 5).join(', ')}`));
+        findings.push(warning(about, `skipped networks that are too large to block: ${tooWide.slice(0, 5).join(', ')}`));
       }
     } catch (error) {
       keep(error instanceof Error ? error.message : 'cannot be read');

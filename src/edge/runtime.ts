@@ -14,8 +14,8 @@ export async function replaceMap(socket: string, file: string, text: string): Pr
   const said = await ask(socket, `prepare map ${file}\n`);
   const version = /New version created: (\d+)/.exec(said)?.[1];
   if (version === undefined) {
-    throw new QuorateError('server-error', `HAProxy does not know the map ${file}`, {
-      hint: 'Has it been restarted with what quorate deploy haproxy prints?',
+    throw new QuorateError('server-error', `HAProxy has not loaded the map ${file}`, {
+      hint: 'Restart HAProxy with the haproxy.cfg that quorate deploy haproxy generates.',
     });
   }
   for (let at = 0; at < text.length;) {
@@ -28,7 +28,7 @@ export async function replaceMap(socket: string, file: string, text: string): Pr
 
 async function must(socket: string, command: string): Promise<void> {
   const said = (await ask(socket, command)).trim();
-  if (said !== '') throw new QuorateError('server-error', `HAProxy refuses the list: ${said.slice(0, 200)}`);
+  if (said !== '') throw new QuorateError('server-error', `HAProxy rejected the blocklist: ${said.slice(0, 200)}`);
 }
 
 function ask(path: string, command: string): Promise<string> {
@@ -38,8 +38,8 @@ function ask(path: string, command: string): Promise<string> {
     const fail = (): void => {
       socket.destroy();
       reject(
-        new QuorateError('server-unreachable', `HAProxy does not answer at ${path}`, {
-          hint: 'Does it run, and may this user write there?',
+        new QuorateError('server-unreachable', `HAProxy is not responding at ${path}`, {
+          hint: 'Check that HAProxy is running, and that this user can write to the socket.',
         }),
       );
     };

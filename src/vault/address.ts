@@ -33,12 +33,12 @@ export function parseAddress(text: string): Address {
   if (text.startsWith('unix://')) return unixAddress(text.slice('unix://'.length));
   const url = URL.parse(/^[a-z][a-z0-9+.-]*:\/\//i.test(text) ? text : `https://${text}`);
   if (url === null || (url.protocol !== 'https:' && url.protocol !== 'http:') || url.hostname === '') {
-    throw bad('is none of https://host:port, http://host:port and unix:///path');
+    throw bad('must be https://host:port, http://host:port or unix:///path');
   }
-  if (url.username !== '' || url.password !== '') throw bad('holds a user name or password');
+  if (url.username !== '' || url.password !== '') throw bad('must not contain a user name or password');
   const base = url.pathname.replace(COPIED, '').replace(/\/+$/, '');
   if (!/\/ui(?:\/|$)/.test(url.pathname) && (url.search !== '' || url.hash !== ''))
-    throw bad('holds a query or a fragment');
+    throw bad('must not contain a query or a fragment');
   const secure = url.protocol === 'https:';
   const isCopied = COPIED.test(url.pathname);
   return {
@@ -78,8 +78,8 @@ export function isLoopbackHost(host: string): boolean {
 }
 
 function unixAddress(path: string): Address {
-  if (!path.startsWith('/') || path.includes('\0')) throw bad('names no absolute path after unix://');
-  if (Buffer.byteLength(path) > LONGEST_SOCKET_PATH) throw bad('names a socket path of more than 107 bytes');
+  if (!path.startsWith('/') || path.includes('\0')) throw bad('must have an absolute path after unix://');
+  if (Buffer.byteLength(path) > LONGEST_SOCKET_PATH) throw bad('has a socket path longer than 107 bytes');
   return {
     text: `unix://${path}`,
     kind: 'unix',
@@ -95,6 +95,6 @@ function unixAddress(path: string): Address {
 // The address itself is not repeated: one with a password in it must not reach a screen.
 function bad(what: string): QuorateError {
   return new QuorateError('usage', `the server's address ${what}`, {
-    hint: 'Write it like https://vault-1.example:8200.',
+    hint: 'Use an address such as https://vault-1.example:8200.',
   });
 }

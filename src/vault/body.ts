@@ -52,7 +52,7 @@ class JsonWriter {
     else if (value instanceof Secret) this.#secret(value);
     else if (Array.isArray(value)) this.#array(value);
     else if (isPlainObject(value)) this.#object(value);
-    else throw new QuorateError('bug', 'a request body holds something that JSON has no form for');
+    else throw new QuorateError('bug', 'a request body contains a value that cannot be encoded as JSON');
   }
 
   #array(items: readonly unknown[]): void {
@@ -78,7 +78,7 @@ class JsonWriter {
 
   #secret(secret: Secret): void {
     secret.expose((bytes) => {
-      if (!isUtf8(bytes)) throw new QuorateError('bug', 'a secret in a request body is not text');
+      if (!isUtf8(bytes)) throw new QuorateError('bug', 'a secret in a request body is not valid UTF-8');
       this.#reserve(bytes.length * 6 + 2);
       this.#byte(QUOTE);
       for (const byte of bytes) this.#escaped(byte);

@@ -97,7 +97,7 @@ export class VaultClient {
       reply = await this.#patiently(options);
     } catch (error) {
       if (error instanceof QuorateError) throw error;
-      throw new QuorateError('bug', 'the client library failed');
+      throw new QuorateError('bug', 'the node-vault client library failed');
     }
     const index = reply.headers['x-vault-index'];
     if (call.progress !== undefined && isWrite(call) && typeof index === 'string') call.progress.index = index;
@@ -139,7 +139,7 @@ export class VaultClient {
     const { origin, base } = this.transport.address;
     const { call, uri } = options;
     if (uri?.startsWith(`${origin}${base}/v1/`) !== true) {
-      throw new QuorateError('bug', 'the client library composed another address');
+      throw new QuorateError('bug', 'the node-vault client library built an unexpected URL');
     }
     const body = call.body === undefined ? undefined : encodeJson(call.body);
     try {
@@ -176,8 +176,8 @@ export class VaultClient {
     }
     const body = parseJson(bytes);
     if (body === undefined && !failed) {
-      throw new QuorateError('server-response', `${this.#name} answered with something that is not JSON`, {
-        hint: 'Is the address that of an OpenBao or HashiCorp Vault server?',
+      throw new QuorateError('server-response', `${this.#name} sent a response that is not JSON`, {
+        hint: 'Check that the address belongs to an OpenBao or HashiCorp Vault server.',
       });
     }
     const { errors } = (body ?? {}) as { errors?: unknown };
@@ -229,7 +229,7 @@ function headersOf(call: Call): Record<string, string> {
 function renderPath(template: string, values: Readonly<Record<string, unknown>>): string {
   return template.replace(/\{\{\s*(\w+)\s*\}\}/g, (_all, key: string) => {
     const value = values[key];
-    if (typeof value !== 'string') throw new QuorateError('bug', 'a path lacks a value');
+    if (typeof value !== 'string') throw new QuorateError('bug', 'a path template parameter has no value');
     return encodeSegment(value);
   });
 }

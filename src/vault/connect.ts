@@ -28,8 +28,8 @@ export function connectPeer(settings: PeerSettings): Peer {
     // It takes no token, and every server has it.
     const { base, origin } = client.transport.address;
     if (base !== '' && [403, 404].includes(reply.status)) {
-      throw new QuorateError('server-response', `${name} serves no OpenBao or Vault below the path ${base}`, {
-        hint: `Leave the path out of its address: ${origin}`,
+      throw new QuorateError('server-response', `${name} has no OpenBao or Vault API under the path ${base}`, {
+        hint: `Remove the path from the address: ${origin}`,
       });
     }
     success(name, 'GET', 'sys/seal-status', reply);
@@ -40,7 +40,7 @@ export function connectPeer(settings: PeerSettings): Peer {
 
   const server = async (options?: CallOptions): Promise<Server> => {
     if (known === undefined) await sealStatus({ signal: options?.signal });
-    if (known === undefined) throw new QuorateError('bug', 'a peer that answered is not known');
+    if (known === undefined) throw new QuorateError('bug', 'the server type is unknown after a successful status request');
     return known;
   };
 
@@ -84,7 +84,7 @@ export function connectPeer(settings: PeerSettings): Peer {
     async leader(options) {
       const reply = await client.call({ ...options, method: 'GET', path: 'sys/leader' });
       if (reply.status === 503) {
-        throw new QuorateError('sealed', `${name} is sealed and knows no leader`, { hint: 'Unseal it first.' });
+        throw new QuorateError('sealed', `${name} is sealed and cannot report the active node`, { hint: 'Unseal it first.' });
       }
       return readLeader(name, success(name, 'GET', 'sys/leader', reply).body);
     },
@@ -123,8 +123,8 @@ async function identify(client: VaultClient, sealStatus: ServerReply, options?: 
 }
 
 function noNamespaces(name: string): QuorateError {
-  return new QuorateError('server-unsupported', `${name} has no namespaces, and would act in the root namespace`, {
-    hint: 'Namespaces need OpenBao from 2.3 on, or HashiCorp Vault Enterprise. Leave the namespace out.',
+  return new QuorateError('server-unsupported', `${name} does not support namespaces, and would use the root namespace`, {
+    hint: 'Namespaces require OpenBao 2.3 or later, or HashiCorp Vault Enterprise. Omit the namespace.',
   });
 }
 
@@ -180,21 +180,21 @@ function initBody(request: InitRequest): Readonly<Record<string, unknown>> {
 
 function initError(name: string, reply: ServerReply): QuorateError {
   if (reply.errors.some((line) => line.includes('already initialized'))) {
-    return new QuorateError('already-initialised', `${name} is initialised already`, {
-      hint: 'Its shares were given out then. quorate status shows its state.',
+    return new QuorateError('already-initialised', `${name} is already initialised`, {
+      hint: 'Its key shares were issued when it was initialised. Run quorate status to see its state.',
     });
   }
   const said = reply.errors.length === 0 ? '' : `: ${reply.errors.join('; ')}`;
-  const message = `${name} answered init with status ${reply.status}${said}`;
+  const message = `${name} responded to the init request with status ${reply.status}${said}`;
   return new QuorateError('server-error', message, {
-    hint: 'Look at quorate status: if it now counts as initialised, its storage holds keys that nobody has: wipe it.',
+    hint: 'Run quorate status. If the server is now initialised, its keys are lost: wipe its storage.',
   });
 }
 
 function replyLost(name: string, error?: unknown): QuorateError {
   const why = isQuorateError(error) ? `: ${error.message}` : '';
-  return new QuorateError('init-reply-lost', `init was sent to ${name}, and no whole answer came back${why}`, {
-    hint: 'If quorate status shows it initialised, nobody has its shares: stop it, wipe its storage and start over.',
+  return new QuorateError('init-reply-lost', `the init request was sent to ${name}, but no complete response arrived${why}`, {
+    hint: 'If quorate status shows the server as initialised, its key shares are lost: stop it, wipe its storage and start again.',
   });
 }
 
@@ -210,15 +210,15 @@ export function unsealError(name: string, reply: Pick<ServerReply, 'status' | 'e
     return new QuorateError('not-initialised', `${name} is not initialised`, { hint: 'Initialise the cluster first.' });
   }
   if (says(NOT_A_SHARE)) {
-    return new QuorateError('share-invalid', `${name} says that what was given is no share`, {
-      hint: 'A share is 33 bytes, as 66 hexadecimal digits or 44 characters of base64. Nothing was counted.',
+    return new QuorateError('share-invalid', `${name} rejected the input: it is not a valid key share`, {
+      hint: 'A share is 33 bytes: 66 hexadecimal digits or 44 base64 characters. The input did not count towards the threshold.',
     });
   }
   const sealFailure = findSealFailure(name, reply);
   if (sealFailure !== undefined) return sealFailure;
   if (says(WRONG_SET)) {
-    return new QuorateError('shares-wrong', `the shares given to ${name} do not open it together`, {
-      hint: 'At least one is wrong, given twice, or of another cluster or generation. All must be given again.',
+    return new QuorateError('shares-wrong', `the shares submitted to ${name} do not unseal it`, {
+      hint: 'At least one share is wrong, duplicated, or from another cluster or generation. Submit all shares again.',
     });
   }
   return refusal(name, `POST ${UNSEAL}`, reply);

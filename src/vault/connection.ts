@@ -112,7 +112,7 @@ export class PeerAgent extends Agent {
         settle(new QuorateError('server-unreachable', `${name} closed the connection`, UNREACHABLE));
       };
       const timer = setTimeout(() => {
-        settle(new QuorateError('server-timeout', `${name} did not take the connection in time`, UNREACHABLE));
+        settle(new QuorateError('server-timeout', `connecting to ${name} timed out`, UNREACHABLE));
       }, timeout);
       signal?.addEventListener('abort', onAbort);
       socket.on('error', onError).on('close', onClose);
@@ -139,23 +139,23 @@ export class PeerAgent extends Agent {
   }
 }
 
-const UNREACHABLE = { hint: 'Is the server running, and is the address right?' };
+const UNREACHABLE = { hint: 'Check that the server is running and that the address is correct.' };
 
 /** What system calls say, and what to look at. */
 const NETWORK: Readonly<Record<string, readonly [said: string, hint: string]>> = {
   ECONNREFUSED: [
     'refused the connection',
-    'Is the server running, and is the port right? Servers listen on 8200 unless told otherwise; without a port https means 443.',
+    'Check that the server is running and that the port is correct. Servers listen on 8200 by default; an https address without a port uses 443.',
   ],
   ENOTFOUND: [
     'has a host name that does not resolve',
-    'Is it spelled right, and does this machine use the DNS, or the VPN, that knows it?',
+    'Check the spelling of the host name, and the DNS and VPN settings of this machine.',
   ],
-  EAI_AGAIN: ['has a host name that DNS gives no answer for now', 'Is this machine online? Then run it again.'],
-  EHOSTUNREACH: ['cannot be reached from this network', 'Is there a VPN to connect to, or a firewall in between?'],
-  ENETUNREACH: ['cannot be reached from this network', 'Is this machine online, and is there a VPN to connect to?'],
-  ENOENT: ['has no socket at this path', 'Is the server running, and does its listener have this path?'],
-  EACCES: ['does not let this user open its socket', 'Look at the mode and the group of the socket.'],
+  EAI_AGAIN: ['has a host name that DNS temporarily cannot resolve', 'Check that this machine is online, and try again.'],
+  EHOSTUNREACH: ['cannot be reached from this network', 'Check whether a VPN is required, or a firewall blocks the connection.'],
+  ENETUNREACH: ['cannot be reached from this network', 'Check that this machine is online, and whether a VPN is required.'],
+  ENOENT: ['has no socket at this path', 'Check that the server is running and that its listener uses this socket path.'],
+  EACCES: ['denies this user access to its socket', "Check the socket's permissions and group."],
 };
 
 /** What a fault of the network or of TLS means, in a fresh error that carries nothing of the old one. */
@@ -165,10 +165,10 @@ export function connectionError(name: string, error: unknown, proxy?: ForwardPro
   const code = readSystemCode(error);
   const known = Object.hasOwn(NETWORK, code) ? NETWORK[code] : undefined;
   if (known !== undefined) return new QuorateError('server-unreachable', `${name} ${known[0]}`, { hint: known[1] });
-  if (code === 'ETIMEDOUT') return new QuorateError('server-timeout', `${name} did not answer in time`, UNREACHABLE);
+  if (code === 'ETIMEDOUT') return new QuorateError('server-timeout', `${name} did not respond in time`, UNREACHABLE);
   if (code.startsWith('HPE_')) {
-    return new QuorateError('server-response', `${name} does not speak HTTP (${code})`, {
-      hint: 'Is the address that of an OpenBao or HashiCorp Vault server, and is it https there?',
+    return new QuorateError('server-response', `${name} did not send a valid HTTP response (${code})`, {
+      hint: 'Check that the address belongs to an OpenBao or HashiCorp Vault server, and whether it needs https.',
     });
   }
   return isTlsCode(code)
@@ -185,6 +185,6 @@ function isTlsCode(code: string): boolean {
 function start(address: Address, identity: TlsIdentity | undefined): Socket {
   if (address.kind === 'unix') return connectPlain({ path: address.socket });
   if (address.kind === 'http') return connectPlain({ host: address.host, port: address.port });
-  if (identity === undefined) throw new QuorateError('bug', 'a TLS connection without its settings');
+  if (identity === undefined) throw new QuorateError('bug', 'the TLS settings of an https connection are missing');
   return openTls(address, identity);
 }

@@ -16,7 +16,7 @@ export function findEdgeRefusal(method: string, path: string, { status, errors }
   const refused = `the edge's clients frontend refused ${method} ${path}`;
   if (status === 403 && text === EDGE_ERRORS.unlistedPath) {
     return new QuorateError('edge-refused', `${refused}: the path is not on its allowlist`, {
-      hint: 'Add the path to clients.paths of the edge in quorate.yaml (a login: to limits.logins.paths), run quorate deploy haproxy, and reload HAProxy with the new haproxy.cfg.',
+      hint: 'Add the path to clients.paths of the edge in quorate.yaml (for an auth method: limits.logins.paths), run quorate deploy haproxy, and reload HAProxy with the new haproxy.cfg.',
     });
   }
   if (status === 400 && text === EDGE_ERRORS.ambiguousPath) {

@@ -120,8 +120,8 @@ export function variablesFor(settings: PeerSettings, address: string): ReadonlyM
     });
   }
   if (pin !== undefined && ca === undefined && authorities === undefined) {
-    throw new QuorateError('usage', 'other programs cannot check a pinned certificate, as quorate does', {
-      hint: `Name the authority that issued it: ca in quorate.yaml, --ca or ${cliVariable('CACERT')}.`,
+    throw new QuorateError('usage', "other programs cannot verify the server with quorate's certificate pin", {
+      hint: `Specify the CA that issued the certificate: ca in quorate.yaml, --ca or ${cliVariable('CACERT')}.`,
     });
   }
   const isFolder = ca !== undefined && existsSync(ca) && statSync(ca).isDirectory();
@@ -163,8 +163,8 @@ function authoritiesFrom(env: Environment): Pick<PeerSettings, 'ca' | 'authoriti
 function certificatesIn(given: string, variable: string): string {
   const text = given.includes('-----BEGIN') ? given : Buffer.from(given, 'base64').toString('latin1');
   if (text.includes('-----BEGIN CERTIFICATE-----')) return text.replaceAll('\\n', '\n');
-  throw new QuorateError('usage', `${variable} holds no certificate in PEM`, {
-    hint: `The path of a file belongs into ${variable.replace('_BYTES', '')}.`,
+  throw new QuorateError('usage', `${variable} contains no PEM certificate`, {
+    hint: `To give a file path, use ${variable.replace('_BYTES', '')}.`,
   });
 }
 
@@ -173,10 +173,10 @@ function refuseUnverified(env: Environment): void {
   if (NO.has(text)) return;
   if (YES.has(text)) {
     throw new QuorateError('environment-hostile', 'BAO_SKIP_VERIFY or VAULT_SKIP_VERIFY turns TLS verification off', {
-      hint: `Unset it, and name the CA (${cliVariable('CACERT')}) or pin the peer’s certificate in quorate.yaml.`,
+      hint: `Unset it, and specify the CA (${cliVariable('CACERT')}) or pin the peer’s certificate in quorate.yaml.`,
     });
   }
-  throw new QuorateError('usage', 'BAO_SKIP_VERIFY or VAULT_SKIP_VERIFY is neither true nor false');
+  throw new QuorateError('usage', 'BAO_SKIP_VERIFY or VAULT_SKIP_VERIFY must be true or false');
 }
 
 /** Go's durations (`90s`, `1m30s`), days, or whole seconds; in milliseconds. */
@@ -189,7 +189,7 @@ function parseDuration(text: string): number {
   });
   // A timer takes at most 2^31-1 ms.
   if (rest !== '' || total < 1 || total > 2_147_483_647) {
-    throw new QuorateError('usage', 'BAO_CLIENT_TIMEOUT or VAULT_CLIENT_TIMEOUT is no duration such as 90s or 2m');
+    throw new QuorateError('usage', 'BAO_CLIENT_TIMEOUT or VAULT_CLIENT_TIMEOUT must be a duration such as 90s or 2m');
   }
   return Math.round(total);
 }

@@ -17,7 +17,7 @@ export class Fields {
   constructor(body: unknown) {
     const record = isRecord(body);
     this.#record = record ? body : {};
-    if (!record) this.#wrong.push('the whole');
+    if (!record) this.#wrong.push('response body');
   }
 
   text(key: string): string {
@@ -89,9 +89,9 @@ export class Fields {
     if (this.sound) return;
     throw new QuorateError(
       'server-response',
-      `${peer} answered ${path} in an unknown shape (${this.#wrong.join(', ')})`,
+      `${peer} sent an unexpected response to ${path} (invalid: ${this.#wrong.join(', ')})`,
       {
-        hint: 'Is the address that of an OpenBao or HashiCorp Vault server?',
+        hint: 'Check that the address belongs to an OpenBao or HashiCorp Vault server.',
       },
     );
   }

@@ -42,8 +42,8 @@ export function endpointFor({ flavour, version }: Pick<Server, 'flavour' | 'vers
   const path = flavour === 'openbao' && !isOlderThan(version, `2.${since}`) ? openbao : vault;
   if (path !== undefined) return path;
   const server = `${FLAVOUR_NAMES[flavour]} ${version}`.trimEnd();
-  throw new QuorateError('server-unsupported', `${server} has no namespaces with a seal of their own`, {
-    hint: `OpenBao has them from 2.${since} on. Leave the namespace out.`,
+  throw new QuorateError('server-unsupported', `${server} does not support sealable namespaces`, {
+    hint: `They require OpenBao 2.${since} or later. Omit the namespace.`,
   });
 }
 

@@ -26,8 +26,8 @@ export async function findStore(asker: Asker, path: string, options: CallOptions
   const reply = await asker.request('GET', asked, undefined, options);
   const data = dataOf(reply.body);
   if (reply.errors.some((line) => PREFLIGHT.test(line))) {
-    throw new QuorateError('denied', `no policy of this login allows it to read ${path}, or no KV store is there`, {
-      hint: `The path begins with the mount, as with ${serverCli()} kv get. ${serverCli()} secrets list shows the mounts.`,
+    throw new QuorateError('denied', `the token's policies do not allow reading ${path}, or no KV secrets engine is mounted there`, {
+      hint: `Start the path with the mount, as for ${serverCli()} kv get. To list the mounts, run ${serverCli()} secrets list.`,
     });
   }
   if (reply.status !== 200 || !isRecord(data) || typeof data['path'] !== 'string') {
@@ -35,8 +35,8 @@ export async function findStore(asker: Asker, path: string, options: CallOptions
   }
   const store = storeOf(data['path'], data);
   if (store !== undefined) return store;
-  throw new QuorateError('server-error', `the secrets engine at ${data['path'].replace(/\/$/, '')} is no KV store`, {
-    hint: 'Certificates, SSH and database logins have options of their own: quorate help exec.',
+  throw new QuorateError('server-error', `the secrets engine at ${data['path'].replace(/\/$/, '')} is not a KV engine`, {
+    hint: 'Certificates, SSH and database credentials have separate options: see quorate help exec.',
   });
 }
 

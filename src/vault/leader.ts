@@ -28,7 +28,7 @@ export async function findLeader(peers: readonly Peer[], signal?: AbortSignal): 
     const { status, standby, initialised, sealed } = await peer.health(options);
     if (initialised && !sealed) hopeful = true;
     if (status === 200 && !standby) return peer;
-    throw new QuorateError('not-ready', `${peer.name} does not lead`);
+    throw new QuorateError('not-ready', `${peer.name} is not the active node`);
   };
   try {
     const [first, ...others] = peers;
@@ -38,7 +38,7 @@ export async function findLeader(peers: readonly Peer[], signal?: AbortSignal): 
     const leader = early ?? (await Promise.any([...asked, ...others.map(ask)]));
     return { leader, hopeful };
   } catch (error) {
-    if (signal?.aborted === true) throw new QuorateError('cancelled', 'cancelled while looking for the leader');
+    if (signal?.aborted === true) throw new QuorateError('cancelled', 'cancelled while looking for the active node');
     const faults: readonly unknown[] = error instanceof AggregateError ? error.errors : [error];
     if (faults.some((one) => !isQuorateError(one) || one.code === 'bug')) throw error;
     return { leader: undefined, hopeful };

@@ -129,8 +129,8 @@ function namespacePeer(server: Peer, namespace: string, logIn: () => Promise<Ses
   const sealStatus = async (options?: CallOptions): Promise<SealStatus> => {
     const status = await server.sealStatus(options);
     if (status.sealed || !status.initialised) {
-      throw new QuorateError('not-ready', `${name} is ${status.initialised ? 'sealed' : 'not initialised'} itself`, {
-        hint: 'The cluster is unsealed first, then its namespaces: quorate unseal.',
+      throw new QuorateError('not-ready', `the server ${name} is ${status.initialised ? 'sealed' : 'not initialised'}`, {
+        hint: 'Unseal the cluster before its namespaces: quorate unseal.',
       });
     }
     const reply = await ask('GET', `${own}/seal-status`, undefined, options);
@@ -214,13 +214,13 @@ async function create(
     });
   } catch (error) {
     if (!isQuorateError(error) || !seen.sent) throw error;
-    throw new QuorateError('init-reply-lost', `${namespace} was to be created on ${name}, and no answer came back`, {
-      hint: 'If it is there now, nobody has its shares.',
+    throw new QuorateError('init-reply-lost', `the request to create namespace ${namespace} was sent to ${name}, but no response arrived`, {
+      hint: 'If the namespace exists now, its key shares are lost.',
     });
   }
   if (says(reply, 'cannot modify existing namespace')) {
-    throw new QuorateError('already-initialised', `the namespace ${namespace} exists already`, {
-      hint: 'Its shares were given out then. A namespace that was made without a seal cannot be given one.',
+    throw new QuorateError('already-initialised', `the namespace ${namespace} already exists`, {
+      hint: 'If it is sealable, its shares were issued when it was created. An existing namespace cannot be made sealable.',
     });
   }
   if (reply.status !== 200) throw namespaceRefusal(name, 'POST', fromRoot, namespace, reply);
@@ -240,21 +240,21 @@ function isMissing(reply: Reply): boolean {
 
 function namespaceRefusal(name: string, method: Method, path: string, namespace: string, reply: Reply): QuorateError {
   if (says(reply, 'not sealable')) {
-    return new QuorateError('server-unsupported', `the namespace ${namespace} has no seal of its own`, {
+    return new QuorateError('server-unsupported', `the namespace ${namespace} is not sealable`, {
       hint: 'It is sealed and unsealed with the cluster. Only a namespace that was created with a seal has shares.',
     });
   }
   if (isMissing(reply)) {
-    return new QuorateError('server-error', `${name} knows no namespace ${namespace}`, {
-      hint: 'Is its name right, from the root on? quorate init creates one with a seal of its own; its parent comes first.',
+    return new QuorateError('server-error', `the namespace ${namespace} does not exist on ${name}`, {
+      hint: 'Check the full path of the namespace. To create a sealable namespace, create its parent, then run quorate init.',
     });
   }
   if (reply.status === 503) {
-    return new QuorateError('not-ready', `${name}: a namespace that ${namespace} lies in is sealed`, {
-      hint: 'Parents are unsealed first: quorate unseal --namespace PARENT.',
+    return new QuorateError('not-ready', `${name}: a parent namespace of ${namespace} is sealed`, {
+      hint: 'Unseal the parent first: quorate unseal --namespace PARENT.',
     });
   }
-  const hint = `The seal of a namespace wants a token in its parent, whose policy allows this on ${path}.`;
+  const hint = `Use a token from the parent namespace whose policy allows this operation on ${path}.`;
   return refusal(name, `${method} ${path}`, reply, reply.status === 403 ? hint : undefined);
 }
 
@@ -263,8 +263,8 @@ function namespaceRefusal(name: string, method: Method, path: string, namespace:
  * it after a restart, whose mounts the server then tries to read with the wrong key (OpenBao 2.7.2).
  */
 function notLoaded(name: string, namespace: string): QuorateError {
-  return new QuorateError('server-error', `the shares open ${namespace}, and ${name} cannot load what is in it`, {
-    hint: "OpenBao 2.7.2 cannot, where a namespace in it has a seal of its own too. Keep the data; the server's log says more.",
+  return new QuorateError('server-error', `the shares for ${namespace} are correct, but ${name} cannot load the namespace's contents`, {
+    hint: "OpenBao 2.7.2 fails this way if the namespace contains another sealable namespace. Keep the data, and check the server's log.",
   });
 }
 

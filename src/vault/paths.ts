@@ -11,8 +11,8 @@ export function encodePath(path: string): string {
   const last = segments.length - 1;
   return segments
     .map((segment, index) => {
-      if (segment === '.' || segment === '..') throw bad('holds a segment . or ..');
-      if (segment === '' && (index !== last || last === 0)) throw bad('holds an empty segment');
+      if (segment === '.' || segment === '..') throw bad('must not contain a . or .. segment');
+      if (segment === '' && (index !== last || last === 0)) throw bad('must not contain an empty segment');
       return encodeSegment(segment);
     })
     .join('/');
@@ -34,7 +34,7 @@ export function encodeQuery(query: Readonly<Record<string, string>> = {}): strin
 }
 
 function bad(what: string): QuorateError {
-  return new QuorateError('usage', `a path for the server ${what}`, {
-    hint: 'Names of mounts, policies and the like must not be . or .. or start or end with a slash.',
+  return new QuorateError('usage', `an API path ${what}`, {
+    hint: 'Names of mounts, policies and roles must not be . or .., and must not start or end with a slash.',
   });
 }

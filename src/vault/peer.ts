@@ -118,7 +118,7 @@ export interface InitReply {
 export interface Reply {
   readonly status: number;
   readonly body: unknown;
-  /** The server's own error lines, shortened, with what looks like a token or share struck out. */
+  /** The server's own error lines, shortened, with what looks like a token or share redacted. */
   readonly errors: readonly string[];
 }
 

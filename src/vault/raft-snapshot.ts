@@ -68,5 +68,5 @@ const textAt = (header: Buffer, start: number, length: number): string =>
   header.toString('latin1', start, start + length).replace(/\0[^]*$/, '');
 
 function notWhole(): QuorateError {
-  return new QuorateError('file-invalid', 'this is no snapshot, or not a whole one');
+  return new QuorateError('file-invalid', 'the file is not a Raft snapshot, or is incomplete');
 }

@@ -49,20 +49,20 @@ export async function readRaftStorage(
       // What a transaction has freed, only the one after it writes over.
       const after = await newestMeta(file);
       if (before.transaction !== after.transaction) continue;
-      if (values === undefined) throw new QuorateError('file-invalid', `${path} is damaged`);
+      if (values === undefined) throw new QuorateError('file-invalid', `${path} is corrupt`);
       return values;
     }
   } finally {
     await file.close();
   }
-  throw new QuorateError('file-invalid', `${path} changes too fast to be read`);
+  throw new QuorateError('file-invalid', `cannot read ${path}: it keeps changing during the read`);
 }
 
 async function newestMeta(file: FileHandle): Promise<Meta> {
   const first = await metaAt(file, 0);
   const second = await metaAt(file, first?.pageSize ?? 4096);
   const [newest] = [first, second].flatMap((one) => one ?? []).sort((a, b) => (a.transaction < b.transaction ? 1 : -1));
-  if (newest === undefined) throw new QuorateError('file-invalid', 'the storage of the server is not that of Raft');
+  if (newest === undefined) throw new QuorateError('file-invalid', "the server's vault.db is not a Raft storage file");
   return newest;
 }
 
@@ -101,7 +101,7 @@ async function valueOf(file: FileHandle, pageSize: number, top: number, key: str
     const header = await bytesAt(file, id * pageSize, HEADER);
     const [flags, count, more] = [header.readUInt16LE(8), header.readUInt16LE(10), header.readUInt32LE(12)];
     const length = (more + 1) * pageSize;
-    if (length > LONGEST) throw new RangeError('a page that is too long');
+    if (length > LONGEST) throw new RangeError('a bbolt page exceeds the size limit');
     const page = await bytesAt(file, id * pageSize, length);
     let next: number | undefined;
     for (let index = 0; index < count; index += 1) {
@@ -119,7 +119,7 @@ async function valueOf(file: FileHandle, pageSize: number, top: number, key: str
     if (next === undefined) return undefined;
     id = next;
   }
-  throw new RangeError('a tree that is too deep');
+  throw new RangeError('the bbolt tree exceeds the depth limit');
 }
 
 async function bytesAt(file: FileHandle, position: number, length: number): Promise<Buffer> {

@@ -33,39 +33,39 @@ export function refusal(who: string, asked: string, reply: Refusal, hint?: strin
   const said = errors.length === 0 ? '' : `: ${errors.join('; ')}`;
   // A proxy's own denial has no words.
   if (errors.length > 0 && isUnknownToken(reply)) {
-    return new QuorateError('denied', `${who} denied ${asked}: it does not know the token${said}`, {
-      hint: "It has expired, was revoked, is another cluster's, or is bound to other addresses than this machine has (token_bound_cidrs). Log in again.",
+    return new QuorateError('denied', `${who} denied ${asked}: the token is not valid${said}`, {
+      hint: 'The token has expired, was revoked, belongs to another cluster, or is bound to other addresses (token_bound_cidrs). Log in again.',
     });
   }
   if (status === 403) {
     return new QuorateError('denied', `${who} denied ${asked}${said}`, {
-      hint: hint ?? 'Do the policies of the token allow this?',
+      hint: hint ?? "Check that the token's policies allow this request.",
     });
   }
   if (status === 429) {
-    const limit = isEdgeLimit(reply) ? "edge's limits raised (quorate.yaml)" : 'quota raised (sys/quotas/rate-limit)';
-    return new QuorateError('rate-limited', `${who} takes no more requests for now: ${asked}${said}`, {
-      hint: `It was asked again for a while. Wait, or have the ${limit}, and run it again.`,
+    const limit = isEdgeLimit(reply) ? "edge's limits (quorate.yaml)" : 'quota (sys/quotas/rate-limit)';
+    return new QuorateError('rate-limited', `${who} rate-limited the request ${asked}${said}`, {
+      hint: `quorate has already retried. Wait, or raise the ${limit}, and run the command again.`,
     });
   }
   if (status === 412) {
-    return new QuorateError('not-ready', `${who} has not followed the leader yet, and cannot answer ${asked}`, {
-      hint: 'It was asked again for a while. Does it reach the peer that leads? quorate status shows what each one says.',
+    return new QuorateError('not-ready', `${who} has not caught up with the active node, and cannot serve ${asked}`, {
+      hint: 'quorate has already retried. Run quorate status, and check that this peer can reach the active node.',
     });
   }
   if (status === 503 && errors.includes(EDGE_ERRORS.noActiveNode)) {
-    return new QuorateError('not-ready', `${who} cannot answer ${asked}${said}`, {
+    return new QuorateError('not-ready', `${who} cannot serve ${asked}${said}`, {
       hint: "The peers are sealed, offline or in an election. Run quorate status with the peers' own frontends.",
     });
   }
   if (status === 503 && errors.some((line) => line.includes('sealed'))) {
-    return new QuorateError('sealed', `${who} cannot answer ${asked}${said}`, { hint: 'Unseal it first.' });
+    return new QuorateError('sealed', `${who} cannot serve ${asked}${said}`, { hint: 'Unseal it first.' });
   }
   // Servers say why, except for what is not there (404).
   const isStranger = errors.length === 0 && status !== 404;
   const stranger =
-    'This response is not from OpenBao or Vault: is a load balancer or a proxy in between? Ask each peer itself.';
-  return new QuorateError('server-error', `${who} answered ${asked} with status ${status}${said}`, {
+    'This response is not from OpenBao or Vault. Check for a load balancer or proxy, and connect to each peer directly.';
+  return new QuorateError('server-error', `${who} responded to ${asked} with status ${status}${said}`, {
     hint: hint ?? (isStranger ? stranger : undefined),
   });
 }

@@ -3,7 +3,7 @@ import type { Reply } from './peer.ts';
 
 /** What to do, and what not to do, when the HSM or key service of an auto-unseal seal fails. */
 export const SEAL_FAILURE_HINT =
-  'Do not restart or seal any peer that is still unsealed. Restore access to the HSM or key service and its key, as the seal stanza names them.';
+  'Do not restart or seal any peer that is still unsealed. Restore access to the HSM or KMS key that the seal stanza specifies.';
 
 /** A server could not check recovery shares, because its auto-unseal seal does not decrypt. The shares may be right. */
 export class SealFailure extends QuorateError {}
@@ -15,6 +15,6 @@ export class SealFailure extends QuorateError {}
 export function findSealFailure(peer: string, { errors }: Pick<Reply, 'errors'>): SealFailure | undefined {
   const [, cause] = /recovery key.*?failed to decrypt encrypted stored keys:? *(.*)/s.exec(errors.join('; ')) ?? [];
   if (cause === undefined) return undefined;
-  const message = `${peer} cannot check the recovery shares, because its seal does not decrypt: ${cause}`;
+  const message = `${peer} cannot verify the recovery shares, because its auto-unseal device fails to decrypt: ${cause}`;
   return new SealFailure('server-error', message, { hint: SEAL_FAILURE_HINT });
 }

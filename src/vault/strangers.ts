@@ -20,12 +20,12 @@ const PAGES = [200, 401, 403, 404];
 export function refuseStranger(name: string, address: Address, reply: Reply, isPod = false): void {
   const { status, headers, body } = reply;
   if (status === 400 && address.kind === 'http' && TLS_PORT.test(Buffer.from(body).toString('latin1', 0, 1000))) {
-    throw new QuorateError('server-response', `${name} speaks https, and was asked by http`, {
-      hint: isPod ? POD_HINTS.hasTls : `Write https:// before its address: https://${address.authority}${address.base}`,
+    throw new QuorateError('server-response', `${name} expects https, but the request used http`, {
+      hint: isPod ? POD_HINTS.hasTls : `Use https in the address: https://${address.authority}${address.base}`,
     });
   }
   if (!PAGES.includes(status) || !String(headers['content-type']).startsWith('text/html')) return;
-  throw new QuorateError('server-response', `${name} answers with a web page (status ${status})`, {
-    hint: 'That is a load balancer, a proxy with a login, or another program. Give the address of the OpenBao or Vault server itself.',
+  throw new QuorateError('server-response', `${name} returned a web page instead of an API response (status ${status})`, {
+    hint: 'A load balancer, an authenticating proxy or another program responded. Use the address of the OpenBao or Vault server itself.',
   });
 }

@@ -8,7 +8,7 @@ const NAME = /(?:DNS|IP Address):([\w.*:-]{1,100})/g;
 const MOST_NAMES = 5;
 
 const authorityHint = (): string =>
-  `Name its authority: ca in quorate.yaml, --ca or ${cliVariable('CACERT')}; or pin the certificate. If you have done so, rule out a man-in-the-middle, such as a proxy that decrypts TLS.`;
+  `Specify its CA (ca in quorate.yaml, --ca or ${cliVariable('CACERT')}), or pin the certificate. If you have done so, rule out a man-in-the-middle, such as a proxy that decrypts TLS.`;
 
 /** What a code of Node's or OpenSSL's means: the first whose pattern fits. The reason goes on after the server's name. */
 const FAULTS: readonly (readonly [
@@ -19,8 +19,8 @@ const FAULTS: readonly (readonly [
   [
     /ALTNAME_INVALID|HOSTNAME_MISMATCH/,
     (shown) => ({
-      reason: `has a certificate for other names${namesOf(shown)}`,
-      hint: `Use one of these in the address; or say which one it must be: server-name in quorate.yaml, or ${cliVariable('TLS_SERVER_NAME')}.`,
+      reason: `has a certificate that is valid only for other names${namesOf(shown)}`,
+      hint: `Use one of these names in the address, or set the expected name: server-name in quorate.yaml, or ${cliVariable('TLS_SERVER_NAME')}.`,
     }),
     POD_HINTS.wrongName,
   ],
@@ -33,42 +33,42 @@ const FAULTS: readonly (readonly [
             hint: `Renew the certificate and send the server SIGHUP, or correct this machine's clock. To unseal it first, get the fingerprint on the server (openssl x509 -noout -fingerprint -sha256 -in FILE), unset ${cliVariable('CACERT')}, and run: quorate unseal --address URL --pin SHA256`,
           }
         : {
-            reason: 'has a certificate whose authority has expired',
-            hint: `Name the authority's new certificate: ca in quorate.yaml, --ca or ${cliVariable('CACERT')}.`,
+            reason: 'has a certificate whose CA has expired',
+            hint: `Specify the new CA certificate: ca in quorate.yaml, --ca or ${cliVariable('CACERT')}.`,
           },
   ],
   [
     /^CERT_NOT_YET_VALID$/,
     (shown) => ({
-      reason: `has a certificate that is not valid yet${shown === undefined ? '' : `, but from ${day(shown.validFrom)} on`}`,
-      hint: "Is this machine's clock right? Else wait until then, or have another one issued.",
+      reason: `has a certificate that is not valid yet${shown === undefined ? '' : ` (valid from ${day(shown.validFrom)})`}`,
+      hint: "Check this machine's clock. If it is correct, wait until the certificate is valid, or issue a new one.",
     }),
   ],
   [
     /WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG|^EPROTO$/,
     () => ({
-      reason: 'does not speak TLS',
-      hint: 'If it speaks plain http, write http:// before its address: without that, https is meant. Tokens and shares then travel in clear: do so on this machine only.',
+      reason: 'does not use TLS',
+      hint: 'If the listener has TLS disabled, start the address with http:// (the default is https). Tokens and shares then travel in plaintext, so do this only on localhost.',
     }),
     POD_HINTS.noTls,
   ],
   [
     /ALERT_(?:CERTIFICATE_REQUIRED|BAD_CERTIFICATE|UNKNOWN_CA|CERTIFICATE_(?:UNKNOWN|EXPIRED|REVOKED))/,
     () => ({
-      reason: 'wants a client certificate of an authority that it trusts',
-      hint: `Name it and its key: client-certificate and client-key in quorate.yaml, or ${cliVariable('CLIENT_CERT')} and ${cliVariable('CLIENT_KEY')}.`,
+      reason: 'requires a client certificate from a CA that it trusts',
+      hint: `Specify the certificate and its key: client-certificate and client-key in quorate.yaml, or ${cliVariable('CLIENT_CERT')} and ${cliVariable('CLIENT_KEY')}.`,
     }),
   ],
   [
     /^DEPTH_ZERO_SELF_SIGNED_CERT$/,
     () => ({
-      reason: 'has a certificate that it signed itself, and that nobody here vouches for',
+      reason: 'has an untrusted self-signed certificate',
       hint: authorityHint(),
     }),
   ],
   [
     /ISSUER|SELF_SIGNED|UNABLE_TO_VERIFY/,
-    () => ({ reason: 'has a certificate of an authority that is not trusted here', hint: authorityHint() }),
+    () => ({ reason: 'has a certificate signed by an untrusted CA', hint: authorityHint() }),
   ],
 ];
 
@@ -76,7 +76,7 @@ const FAULTS: readonly (readonly [
 export function tlsError(name: string, code: string, shown?: X509Certificate, isPod = false): QuorateError {
   const [, describe, podHint] = FAULTS.find(([pattern]) => pattern.test(code)) ?? [];
   const known = describe?.(shown);
-  const { reason, hint } = known ?? { reason: `is not proved to be the right server (${code})`, hint: authorityHint() };
+  const { reason, hint } = known ?? { reason: `failed TLS verification (${code})`, hint: authorityHint() };
   return new QuorateError('server-identity', `${name} ${reason}`, { hint: isPod ? (podHint ?? hint) : hint });
 }
 

@@ -68,7 +68,7 @@ export async function readTrustedCas(settings: PeerSettings): Promise<readonly s
 
 async function readConfiguredCas({ ca, authorities }: PeerSettings): Promise<readonly string[] | undefined> {
   if (ca !== undefined) return readAuthorities(ca);
-  return authorities === undefined ? undefined : unbroken(Buffer.from(authorities), 'what is given for an authority');
+  return authorities === undefined ? undefined : unbroken(Buffer.from(authorities), 'the supplied CA bundle');
 }
 
 /**
@@ -119,8 +119,8 @@ export function refusal(
   if (identity.checkAuthority && !socket.authorized)
     return tlsError(name, String(socket.authorizationError), socket.getPeerX509Certificate(), isPod);
   if (identity.pin === undefined || leafFingerprint(socket) === identity.pin) return undefined;
-  return new QuorateError('server-identity', `${name} has another certificate than the pinned one`, {
-    hint: 'Was it renewed? Then compare the new one with whoever runs the server, and pin that. Else somebody may be in between.',
+  return new QuorateError('server-identity', `${name} has a certificate that does not match the pin`, {
+    hint: "If the certificate was renewed, confirm the new fingerprint with the server's operator, and pin it. Otherwise suspect a man-in-the-middle.",
   });
 }
 
@@ -132,8 +132,8 @@ export function parsePin(text: string): string {
     .replaceAll(':', '')
     .toLowerCase();
   if (!/^[0-9a-f]{64}$/.test(digits)) {
-    throw new QuorateError('usage', 'the pin of a peer is not the SHA-256 of a certificate', {
-      hint: 'openssl x509 -in peer.pem -noout -fingerprint -sha256 prints it.',
+    throw new QuorateError('usage', "a peer's pin is not a SHA-256 certificate fingerprint", {
+      hint: 'To get the fingerprint, run: openssl x509 -in peer.pem -noout -fingerprint -sha256',
     });
   }
   return digits;
@@ -146,14 +146,14 @@ async function readAuthorities(path: string): Promise<readonly string[]> {
     const bytes = await readBounded(file, LARGEST_PEM);
     certificates.push(...unbroken(bytes, file));
   }
-  if (certificates.length === 0) throw new QuorateError('file-invalid', `${path} holds no certificate`);
+  if (certificates.length === 0) throw new QuorateError('file-invalid', `${path} contains no certificate`);
   return certificates;
 }
 
 function unbroken(bytes: Uint8Array, place: string): readonly string[] {
   const found = certificatesIn(bytes);
   if (found.every(isCertificate)) return found;
-  throw new QuorateError('file-invalid', `${place} holds a broken certificate`);
+  throw new QuorateError('file-invalid', `${place} contains an invalid certificate`);
 }
 
 /** `path` itself, or the files in it where it is a folder. */
@@ -192,7 +192,7 @@ let ordinary: SecureContext | undefined;
 async function secureContext(settings: PeerSettings, ca: readonly string[] | undefined): Promise<SecureContext> {
   const { clientCertificate, clientKey, clientIdentity } = settings;
   if ((clientCertificate === undefined) !== (clientKey === undefined)) {
-    throw new QuorateError('usage', 'a client certificate needs its key, and a key its certificate', {
+    throw new QuorateError('usage', 'a client certificate and its key must be specified together', {
       hint: `Give both client-certificate and client-key (${cliVariable('CLIENT_CERT')} and ${cliVariable('CLIENT_KEY')}), or neither.`,
     });
   }
@@ -226,8 +226,8 @@ async function secureContext(settings: PeerSettings, ca: readonly string[] | und
       }
     });
   } catch {
-    throw new QuorateError('file-invalid', `${clientCertificate} and ${clientKey} are no certificate and its key`, {
-      hint: 'Both must be PEM, the key without a passphrase.',
+    throw new QuorateError('file-invalid', `${clientCertificate} and ${clientKey} are not a matching certificate and key`, {
+      hint: 'Both files must be PEM, and the key must not have a passphrase.',
     });
   } finally {
     key.wipe();

@@ -90,13 +90,13 @@ export class Transport {
       controller.abort(error);
     };
     const onAbort = (): void => {
-      stop(new QuorateError('cancelled', `the call to ${name} was cancelled`));
+      stop(new QuorateError('cancelled', `the request to ${name} was cancelled`));
     };
     const timer = setTimeout(
       () => {
         stop(
-          new QuorateError('server-timeout', `${name} did not answer in time`, {
-            hint: 'It may still have done what was asked: look at its state before trying again.',
+          new QuorateError('server-timeout', `${name} did not respond in time`, {
+            hint: 'The server may still have carried out the request: check its state before you try again.',
           }),
         );
       },
@@ -154,10 +154,10 @@ export class Transport {
     reply.body.fill(0);
     const second = target === undefined ? undefined : await this.#exchange(request, target, signal);
     if (second !== undefined && !REDIRECTS.has(second.status)) return second;
-    throw new QuorateError('server-redirect', `${this.#settings.name} sends the request on elsewhere`, {
+    throw new QuorateError('server-redirect', `${this.#settings.name} responded with a redirect that quorate does not follow`, {
       hint: isPod
         ? POD_HINTS.redirect
-        : 'quorate speaks to each peer directly. Give the address of the peer itself, not of a load balancer.',
+        : "quorate connects to each peer directly. Use the peer's address, not a load balancer's.",
     });
   }
 
@@ -222,7 +222,7 @@ export class Transport {
       return httpRequest(options);
     } catch {
       // Only a header or path with characters that HTTP cannot carry gets here; Node's error would quote it.
-      throw new QuorateError('usage', 'a token, namespace or path holds a character that HTTP cannot carry');
+      throw new QuorateError('usage', 'a token, namespace or path contains a character that is not valid in HTTP');
     }
   }
 
@@ -274,13 +274,13 @@ function collect(incoming: IncomingMessage, name: string): Promise<Uint8Array> {
     incoming.on('data', (chunk: Uint8Array) => {
       chunks.push(chunk);
       size += chunk.length;
-      if (size > LARGEST_REPLY) reject(new QuorateError('server-response', `${name} sent more than 32 MiB`));
+      if (size > LARGEST_REPLY) reject(new QuorateError('server-response', `${name} sent a response larger than 32 MiB`));
     });
     incoming.once('error', reject);
     incoming.once('close', () => {
       // It comes after a whole reply too, when an error that nobody wants would be made in vain.
       if (incoming.complete) return;
-      reject(new QuorateError('server-unreachable', `${name} broke off in the middle of its reply`));
+      reject(new QuorateError('server-unreachable', `${name} closed the connection before its response was complete`));
     });
     incoming.once('end', () => {
       resolve(joined(chunks));
@@ -302,10 +302,10 @@ async function pour(
     for await (const chunk of body) await sink(chunk);
   } catch (error) {
     if (error instanceof QuorateError) throw error;
-    throw new QuorateError('server-unreachable', `${name} broke off in the middle of its reply`);
+    throw new QuorateError('server-unreachable', `${name} closed the connection before its response was complete`);
   }
   if (!incoming.complete) {
-    throw new QuorateError('server-unreachable', `${name} broke off in the middle of its reply`);
+    throw new QuorateError('server-unreachable', `${name} closed the connection before its response was complete`);
   }
   return new Uint8Array(0);
 }

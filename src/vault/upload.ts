@@ -32,7 +32,7 @@ function drained(outgoing: ClientRequest): Promise<void> {
 }
 
 function changed(name: string): QuorateError {
-  return new QuorateError('file-invalid', `the file changed its size while it was sent to ${name}`, {
-    hint: 'The server was not given a whole one. Find out who writes to the file.',
+  return new QuorateError('file-invalid', `the file changed size during the upload to ${name}`, {
+    hint: 'The server did not receive a complete file. Find the process that is writing to it.',
   });
 }

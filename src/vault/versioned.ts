@@ -70,7 +70,7 @@ export async function amendVersioned(
     if (tries > 0) await new Promise((resolve) => setTimeout(resolve, Math.random() * 20 * tries));
   }
   throw new QuorateError('outcome-unknown', `${dataPath(place)} could not be written and read back`, {
-    hint: 'Others write there all the time, or the server does not answer. Try again: what was written is not written twice.',
+    hint: 'Repeated check-and-set conflicts, or the server is not responding. Try again: a completed write is not repeated.',
   });
 }
 
@@ -119,14 +119,14 @@ function dataPath({ mount, path }: VersionedPlace): string {
 }
 
 function noStore({ mount, hint }: VersionedPlace): QuorateError {
-  return new QuorateError('server-unsupported', `there is no KV store of version 2 at ${mount}/`, {
-    hint: hint ?? `POST sys/mounts/${mount} with {"type": "kv", "options": {"version": "2"}}.`,
+  return new QuorateError('server-unsupported', `no KV version 2 secrets engine is mounted at ${mount}/`, {
+    hint: hint ?? `Enable it: POST sys/mounts/${mount} with {"type": "kv", "options": {"version": "2"}}.`,
   });
 }
 
 function refused(asked: 'GET' | 'POST', place: VersionedPlace, reply: Reply): QuorateError {
   const path = dataPath(place);
-  const hint = place.hint ?? `The login's policy needs create, read and update on ${path}.`;
+  const hint = place.hint ?? `The token's policy needs create, read and update on ${path}.`;
   return refusal('the server', `${asked} ${path}`, reply, reply.status === 403 ? hint : undefined);
 }
 

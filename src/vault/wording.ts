@@ -1,6 +1,6 @@
 const LONGEST_LINE = 300;
 const MOST_LINES = 5;
-const STRUCK = '[struck out]';
+const STRUCK = '[redacted]';
 
 /** Runs that could be a token, a share, a password hash: 20 or more characters of the usual alphabets. */
 const RUN = /[A-Za-z0-9+/_=-]{20,}/g;

@@ -61,7 +61,7 @@ export function alertLines(alerts: readonly Alert[], colours: Colours): string[]
 /** One alert as it comes. */
 export function eventLines(alert: Alert, colours: Colours): string[] {
   if (alert.state === 'opened') return [...ruleLines(alert.finding, colours), ...whatLines(alert), ''];
-  return [...hangingLines(`${'over'.padEnd(8)}  `, `${alert.finding.rule}: ${alert.finding.what}`), ''];
+  return [...hangingLines(`${'resolved'.padEnd(8)}  `, `${alert.finding.rule}: ${alert.finding.what}`), ''];
 }
 
 function ruleLines({ rule, severity, why, next }: Finding, colours: Colours): string[] {
@@ -74,7 +74,7 @@ function ruleLines({ rule, severity, why, next }: Finding, colours: Colours): st
 function whatLines({ finding, first, last, count }: Alert): string[] {
   const { who, from, what } = finding;
   const times = count === 1 ? [] : [`${count} times until ${showTime(last)}`];
-  const whose = who ?? (from === undefined ? [] : 'nobody logged in');
+  const whose = who ?? (from === undefined ? [] : 'unauthenticated');
   const rest = [...times, whose, from === undefined ? [] : `from ${from}`].flat().join(', ');
   return [...hangingLines(`${showTime(first)}  `, what), ...(rest === '' ? [] : hangingLines(' '.repeat(21), rest))];
 }

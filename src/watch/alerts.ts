@@ -79,8 +79,8 @@ const keyOf = ({ rule, subject }: Pick<Finding, 'rule' | 'subject'>): string => 
 const isOver = ({ finding, last }: Alert, now: number): boolean =>
   finding.quiet !== undefined && now - last > finding.quiet * 1000;
 
-/** The subject stays as it is: it is compared, and shown to nobody. */
-function safe(finding: Finding): Finding {
+/** The subject stays as it is: it is compared, and never shown. Only exceptions need `releasedWhat`. */
+function safe({ releasedWhat: _, ...finding }: Finding): Finding {
   const { who, from, what, labels, request } = finding;
   return {
     ...finding,

@@ -16,8 +16,8 @@ const TIMEOUT = 5000;
 const ADVICE: Advice = {
   rule: 'audit-silent',
   severity: 'critical',
-  why: 'The server answers, and writes no log that is followed here. Whoever switches auditing off can do anything unseen.',
-  next: 'Compare the audit devices in the configuration of the server with the reviewed one, and find out who changed it.',
+  why: 'The server responds, but its requests reach none of the watched audit logs. With auditing disabled, an attacker can act undetected.',
+  next: "Compare the server's audit devices with the reviewed configuration, and find out who changed them.",
 };
 
 /**
@@ -70,7 +70,8 @@ export class Canary implements Rule {
         watcher.report({
           ...ADVICE,
           subject: peer,
-          what: `a request to ${peer} is in no log that is followed`,
+          what: `a test request to ${peer} did not appear in any watched audit log`,
+          releasedWhat: `a request to ${peer} is in no log that is followed`,
           at: now,
         });
       } else if (!this.#unwatched.has(peer)) {

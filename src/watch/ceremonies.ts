@@ -65,7 +65,7 @@ export async function openCeremonies(folder: string, warn: (text: string) => voi
   const ceremonies = new Ceremonies(folder);
   const unread = await ceremonies.refresh();
   if (unread !== undefined) {
-    warn(`${unread} cannot be read: what that ceremony does, or did, is told as if there were no record of it`);
+    warn(`cannot read ${unread}: that ceremony's requests will raise alerts as if it had no record`);
   }
   return ceremonies;
 }

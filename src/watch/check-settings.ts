@@ -12,12 +12,12 @@ export const BUILT_IN_RULES: readonly string[] = [
 ];
 
 const NEVER_LOGGED: readonly (readonly [path: RegExp, reason: string])[] = [
-  [/^(?:https?:\/\/[^/]+)?\/?v1\//, 'audit logs have no address and no v1/ in a path'],
-  [/\?/, 'audit logs have no query in a path'],
+  [/^(?:https?:\/\/[^/]+)?\/?v1\//, 'paths in audit logs have no host and no v1/ prefix'],
+  [/\?/, 'paths in audit logs have no query string'],
   [/\/\//, 'the path has an empty segment'],
   [/\{\{/, 'templates are not expanded here; use +'],
   [/\{[^/]*,[^/]*\}/, 'braces are not expanded; list each path'],
-  [/\/data\/$/, 'a path is not a prefix; add *'],
+  [/\/data\/$/, 'paths match exactly; add * to match a prefix'],
   [/^\/?sys\/(?:health|seal-status|leader|init|unseal)$/, 'the servers do not audit this path'],
 ];
 
@@ -25,7 +25,7 @@ function findPathProblem(path: string, operations: readonly string[] | undefined
   const isListOnly = operations?.every((one) => one === 'list') ?? false;
   if (isListOnly && !/[/*]$/.test(path)) return 'the path of a list request ends with a slash';
   if (isListOnly && /^[^/]+\/data\//.test(path)) return 'KV secrets are listed under metadata/';
-  if (path.endsWith('/') && operations?.includes('list') === false) return 'a path is not a prefix; add *';
+  if (path.endsWith('/') && operations?.includes('list') === false) return 'paths match exactly; add * to match a prefix';
   return NEVER_LOGGED.find(([pattern]) => pattern.test(path))?.[1];
 }
 

@@ -14,7 +14,7 @@ export function expectedBy(exceptions: readonly WatchException[]): (finding: Fin
       rules.includes(finding.rule) &&
       finding.at >= start &&
       finding.at < end &&
-      (about === undefined || finding.what.includes(about)) &&
+      (about === undefined || [finding.what, finding.releasedWhat].some((text) => text?.includes(about) === true)) &&
       (paths === undefined || (request !== undefined && paths.test(request.path))) &&
       (operation === undefined || operation.some((one) => one === request?.operation)) &&
       (refused === undefined || refused === request?.refused) &&

@@ -16,14 +16,14 @@ const REMEMBERED = 7 * 86_400_000;
 const ADVICE: Advice = {
   rule: 'expiring-key',
   severity: 'warning',
-  why: 'A job or a service logs in with this API key. Once the key has expired, it cannot.',
-  next: 'Make a new key with quorate access key rotate, and give it to the holder. Then revoke the old one.',
+  why: 'A job or service logs in with this API key, and cannot log in after the key expires.',
+  next: 'Issue a new key with quorate access key rotate, give it to the holder, and revoke the old key.',
   quiet: 86_400,
 };
 const UNSEEN: Advice = {
   ...ADVICE,
-  why: 'API keys that are about to expire are not noticed until the login of quorate watch works again.',
-  next: 'Look at the login under watch: auth in quorate.yaml. Has its own key expired, or does it lack a right?',
+  why: 'Expiring API keys are not detected until quorate watch can log in and list them again.',
+  next: 'Check watch: auth in quorate.yaml. Its credentials may have expired, or its policy may lack a capability.',
 };
 
 /** What makes or ends a secret id, or a certificate that is a key. */
@@ -83,8 +83,14 @@ export class ExpiringKeys implements Rule {
     } catch (error) {
       rethrowBug(error);
       this.#due = now + SOON;
-      if (!isAway(error))
-        watcher.report({ ...UNSEEN, subject: 'login', what: `no API key is seen: ${error.message}`, at: now });
+      if (isAway(error)) return;
+      watcher.report({
+        ...UNSEEN,
+        subject: 'login',
+        what: `cannot list the API keys: ${error.message}`,
+        releasedWhat: `no API key is seen: ${error.message}`,
+        at: now,
+      });
       return;
     }
     watcher.resolve(UNSEEN.rule, 'login', now);

@@ -6,7 +6,10 @@ const text = v.string();
  * Something in the logs, or on the servers, that a person should know of. Its texts may hold what clients sent: control
  * characters are escaped where findings become alerts, not by the rules.
  */
-export type Finding = Readonly<v.InferOutput<typeof findingSchema>>;
+export interface Finding extends Readonly<v.InferOutput<typeof findingSchema>> {
+  /** The released wording of a reworded `what`. Users' exceptions match it by `about`, so it must never change. */
+  readonly releasedWhat?: string;
+}
 const findingSchema = v.object({
   /** Which rule found it, as docs/watch.md explains it under this name: `root-token`. */
   rule: text,

@@ -7,13 +7,13 @@ import type { Advice } from './rule.ts';
 export const LOG_MISSING: Advice = {
   rule: 'audit-log-missing',
   severity: 'critical',
-  why: "The server's requests are not reaching a log that can be read.",
+  why: "The server's requests are not being written to a readable audit log.",
   next: 'Send SIGHUP to the server, so that it reopens the file, and find out who removed it. For a Vault standby that was never active, create the file empty.',
 };
 const GAP: Advice = {
   rule: 'audit-gap',
   severity: 'critical',
-  why: 'The requests in these lines were not evaluated, and an attacker who hides an action starts with the log.',
+  why: 'The requests in these lines were not evaluated. An attacker may have altered the log to hide them.',
   next: 'Find out who changed or removed the file. Other copies, on the log host or in a backup, may have the lines.',
   quiet: 3600,
 };
@@ -21,8 +21,14 @@ const GAP: Advice = {
 export function missingLogFinding(log: string, state: 'missing' | 'deleted' | 'ended', at: number): Finding {
   const finding = { ...LOG_MISSING, subject: log, at };
   if (state === 'missing') return { ...finding, what: `there is no ${log}` };
-  if (state === 'deleted') return { ...finding, what: `${log} was deleted; the server may write on into it` };
-  const next = 'Start the pipe again, and check the time in between with quorate watch --once.';
+  if (state === 'deleted') {
+    return {
+      ...finding,
+      what: `${log} was deleted; the server may still be writing to the deleted file`,
+      releasedWhat: `${log} was deleted; the server may write on into it`,
+    };
+  }
+  const next = 'Restart the pipe, and check the missed period with quorate watch --once.';
   return { ...finding, what: `${log} has ended`, next };
 }
 
@@ -30,7 +36,8 @@ export const lostLinesFinding = (log: string, at: number): Finding => ({
   ...GAP,
   // Each loss is a separate alert.
   subject: `${log} ${at}`,
-  what: `lines of ${log} are gone that were not read yet`,
+  what: `lines of ${log} were removed before they could be read`,
+  releasedWhat: `lines of ${log} are gone that were not read yet`,
   at,
 });
 

@@ -10,7 +10,7 @@ const WORD = /[^\s/"'=,;:()]+/g;
 export function printable(text: string): string {
   const safe = text
     .slice(0, LONGEST + 1)
-    .replaceAll(WORD, (word) => (isSecretWord(word) ? '[struck out]' : word))
+    .replaceAll(WORD, (word) => (isSecretWord(word) ? '[redacted]' : word))
     .replaceAll(UNSAFE, (character) =>
       [...Array(character.length).keys()]
         .map((at) => `\\u${character.charCodeAt(at).toString(16).padStart(4, '0')}`)

@@ -26,14 +26,14 @@ export interface Rule {
 }
 
 /** What all findings of one rule have in common; docs/watch.md explains each under its name. */
-export type Advice = Pick<Finding, 'rule' | 'severity' | 'why' | 'next' | 'quiet'>;
+export type Advice = Pick<Finding, 'rule' | 'severity' | 'why' | 'next' | 'quiet' | 'releasedWhat'>;
 
 /** What a call shows: who made it, from where, and when. */
 export function findingOf(
   advice: Advice,
   entry: AuditEntry,
   at: number,
-  seen: Pick<Finding, 'subject' | 'what'> & Partial<Pick<Finding, 'labels' | 'severity'>>,
+  seen: Pick<Finding, 'subject' | 'what'> & Partial<Pick<Finding, 'labels' | 'severity' | 'releasedWhat'>>,
 ): Finding {
   const who = whoIs(entry);
   const from = entry.request.remote_address;

@@ -19,26 +19,27 @@ const SKEW = 10_000;
 const SEALED: Advice = {
   rule: 'sealed',
   severity: 'critical',
-  why: 'A sealed server answers nobody. It seals itself when it restarts, or when somebody who may do so tells it to.',
-  next: 'If nobody maintains it, find out what happened to it. Then unseal it: quorate unseal.',
+  why: 'A sealed server serves no requests. A server is sealed after a restart, or when an operator seals it.',
+  next: 'If this is not planned maintenance, find the cause. Then unseal the server: quorate unseal.',
 };
 const UNSEALED: Advice = {
   rule: 'unsealed',
   severity: 'warning',
-  why: 'Servers write an unseal into no log. Whoever unseals one has a threshold of key shares.',
-  next: 'Ask the custodians who gave their shares. If somebody did not, rotate the shares: quorate rotate-root-key.',
+  why: 'Unsealing requires a threshold of unseal key shares, and is not written to the audit log.',
+  next: 'Ask the custodians whether they submitted their shares. If they did not, rotate the shares: quorate rotate-root-key.',
 };
 const UNREACHABLE: Advice = {
   rule: 'unreachable',
   severity: 'warning',
-  why: 'What nobody reaches cannot be watched, and a cluster that loses more than half of its servers stops.',
-  next: 'Look at the server and the network to it.',
+  why: 'An unreachable server cannot be monitored, and a cluster that loses its Raft quorum stops.',
+  next: 'Check the server and its network connection.',
 };
 const LEADERLESS: Advice = {
   rule: 'no-leader',
   severity: 'critical',
-  why: 'Without a leader the cluster writes nothing: no logins, no credentials, no ceremony.',
-  next: 'See which servers are missing with quorate status, and bring them back. Do not seal or restart the others.',
+  releasedWhat: 'no server leads',
+  why: 'Without an active node the cluster accepts no writes: logins, new credentials and ceremonies fail.',
+  next: 'Run quorate status to find the missing servers, and bring them back online. Do not seal or restart the others.',
 };
 
 /**
@@ -107,6 +108,6 @@ export function watchSeals(
       if (isOpen(survey)) open.set(name, now);
     }
     rekeys.meet(surveys);
-    if (surveys.length > 0) judge(LEADERLESS, 'cluster', isLeaderless(surveys) ? 'no server leads' : undefined, GRACE);
+    if (surveys.length > 0) judge(LEADERLESS, 'cluster', isLeaderless(surveys) ? 'the cluster has no active node' : undefined, GRACE);
   };
 }

@@ -126,7 +126,7 @@ describe(`quorate edge check, before three peers of ${SERVER}`, () => {
     const made = await askLeader('POST', 'auth/token/create', { policies: ['default'], ttl: '5m' });
     const env = { BAO_TOKEN: String(at(made.body, 'auth', 'client_token')) };
     const { status, stdout } = await quorate(['edge', 'check'], { cwd: edge.folder, env });
-    expect([status, stdout]).toEqual([5, expect.stringContaining('are not proved')]);
+    expect([status, stdout]).toEqual([5, expect.stringContaining('cannot verify bound CIDRs')]);
   });
 
   it('refuses an audit log that is not there before it sends anything', async () => {

@@ -48,7 +48,7 @@ describe('settingsFor', () => {
       expect(settings).not.toHaveProperty('ca');
     }
     expect(() => settingsFor(ADDR, { VAULT_CACERT_BYTES: '/ca.pem' })).toThrow(
-      'VAULT_CACERT_BYTES holds no certificate',
+      'VAULT_CACERT_BYTES contains no PEM certificate',
     );
   });
 
@@ -111,6 +111,6 @@ describe('variablesFor', () => {
   });
 
   it('refuses a server that only a pin identifies, which other programs do not know', () => {
-    expect(() => variablesFor({ name: 'a', address: ADDR, pin: 'a'.repeat(64) }, ADDR)).toThrow('pinned');
+    expect(() => variablesFor({ name: 'a', address: ADDR, pin: 'a'.repeat(64) }, ADDR)).toThrow('certificate pin');
   });
 });

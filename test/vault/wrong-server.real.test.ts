@@ -53,7 +53,7 @@ describe('a certificate', () => {
       expect(await faultAt(address, { BAO_CACERT: join(cwd, `${name}.pem`) })).toMatch(/^none|sys.health/);
       expect(await faultAt(address, { VAULT_CACERT_BYTES: good[name] })).toMatch(/^none|sys.health/);
     }
-    expect(await faultAt(address)).toMatch(/^server-identity: .*authority.* not trusted here.*BAO_CACERT/);
+    expect(await faultAt(address)).toMatch(/^server-identity: .*signed by an untrusted CA.*BAO_CACERT/);
   });
 
   it('is good when the machine trusts its authority', async () => {
@@ -72,14 +72,14 @@ describe('a certificate', () => {
       'is not valid yet',
       'localhost',
       [2, 5],
-      /not valid yet, but from \d{4}-\d\d-\d\d on\. Is this machine's clock right/,
+      /not valid yet \(valid from \d{4}-\d\d-\d\d\)\. Check this machine's clock/,
     ],
     ['is for another name', 'vault.test', [-1, 1], /for other names: vault\.test\. Use one of these .*server-name/],
   ] as const)('that %s is named so', async (_what, name, days, said) => {
     const chain = await makeChain(name, days);
     const fault = await faultAt(await serve(chain), { BAO_CACERT_BYTES: chain.root });
     expect(fault).toMatch(said);
-    expect(fault).not.toContain('authority');
+    expect(fault).not.toMatch(/\bCA\b/);
   });
 });
 
@@ -93,7 +93,7 @@ describe('an address', () => {
   });
 
   it('with a path too much is refused with the right one', async () => {
-    expect(await faultAt(`${addressOf()}/bao`, env())).toMatch(new RegExp(`/bao\\. Leave .*: ${addressOf()}$`));
+    expect(await faultAt(`${addressOf()}/bao`, env())).toMatch(new RegExp(`/bao\\. Remove .*: ${addressOf()}$`));
     // Nothing is found there, which would look like an empty server.
     const args = ['db', 'leases', '--address', `${addressOf()}/bao`];
     const leases = await quorate(args, { cwd, env: { ...env(), BAO_TOKEN: 'root' } });
@@ -102,9 +102,9 @@ describe('an address', () => {
 
   it('by http of a server for https, and the other way round, are told apart', async () => {
     const plain = addressOf().replace('https', 'http');
-    expect(await faultAt(plain)).toMatch(new RegExp(`speaks https, .*: ${addressOf()}$`));
+    expect(await faultAt(plain)).toMatch(new RegExp(`expects https, .*: ${addressOf()}$`));
     const { address } = await page(200);
-    expect(await faultAt(address.replace('http', 'https'))).toMatch(/does not speak TLS\. .*http:\/\//);
+    expect(await faultAt(address.replace('http', 'https'))).toMatch(/does not use TLS\. .*http:\/\//);
   });
 
   it.each([200, 403, 404, 502])('at which a proxy answers with a page (status %i) is called that', async (status) => {

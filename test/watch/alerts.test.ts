@@ -43,7 +43,7 @@ describe('alerts', () => {
     );
     expect(alert?.finding).toMatchObject({
       what: 'read kv/\\u001b[2J\\u202e\\ud800x',
-      who: '[struck out]',
+      who: '[redacted]',
       labels: { wallet: 'a\\u000ab' },
     });
     const [long] = new Alerts().report(finding({ what: 'x'.repeat(10_000) }));

@@ -77,8 +77,8 @@ describe('API keys that are about to expire', () => {
     const { look } = watching();
     expect(await look(NOW, new QuorateError('server-unreachable', 'vault-1 is away'))).toEqual([]);
     expect(await look(NOW + 60_000, new QuorateError('denied', 'refused'))).toEqual([
-      'opened no API key is seen: refused',
+      'opened cannot list the API keys: refused',
     ]);
-    expect(await look(NOW + 120_000, [])).toEqual(['resolved no API key is seen: refused']);
+    expect(await look(NOW + 120_000, [])).toEqual(['resolved cannot list the API keys: refused']);
   });
 });

@@ -22,13 +22,13 @@ export async function checkLoggedAddress(
     return fault(AUDIT_LOG_CHECK, error.message, error.hint ?? UNREADABLE_LOG_HINT);
   }
   if (seen.size === 0) {
-    return fault(AUDIT_LOG_CHECK, 'has no entry of this check', "Give the active node's current audit log.");
+    return fault(AUDIT_LOG_CHECK, 'has no entry for this check', "Pass the active node's current audit log to --audit-log.");
   }
   const [first = ''] = seen;
-  if (seen.size === 1 && first === ownAddress) return ok(AUDIT_LOG_CHECK, `has ${ownAddress} as the client's address`);
+  if (seen.size === 1 && first === ownAddress) return ok(AUDIT_LOG_CHECK, `records ${ownAddress} as the client address`);
   return fault(
     AUDIT_LOG_CHECK,
-    `has ${[...seen].join(', ')} as the client's address, and this machine has ${ownAddress}`,
+    `records ${[...seen].join(', ')} as the client address, but this machine's address is ${ownAddress}`,
     "Check send-proxy-v2 in haproxy.cfg, and the listener's proxy_protocol_authorized_addrs.",
   );
 }

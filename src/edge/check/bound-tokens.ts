@@ -24,7 +24,7 @@ const QUOTA_REQUESTS = 2;
 const REPLICATION_TIMEOUT_MS = 5_000;
 
 export const CAPABILITIES_HINT =
-  'The login needs create, update, read and delete on auth/token/roles/*, auth/token/create/* and sys/quotas/*: quorate edge check --login ...';
+  'The token needs create, update, read and delete on auth/token/roles/*, auth/token/create/* and sys/quotas/*: quorate edge check --login ...';
 
 /**
  * Checks that the servers see the client's address through every route, and that they enforce quotas. It creates a
@@ -64,13 +64,13 @@ export async function checkBoundTokens(context: CheckContext, routes: readonly R
     findings.push(
       ...(await checkAddresses(context, routes, own, foreign)),
       !(third instanceof Secret) && third.status === 429
-        ? ok('limit', `after ${QUOTA_REQUESTS} requests a rate limit refuses the third`)
-        : fault('limit', 'a rate limit admits more requests than its rate', REGENERATE_HINT),
+        ? ok('limit', `a rate limit quota of ${QUOTA_REQUESTS} requests rejects the third request`)
+        : fault('limit', 'a rate limit quota allows more requests than its rate', REGENERATE_HINT),
     );
     if (auditLogs.length > 0) findings.push(await checkLoggedAddress(auditLogs, rolePath, ownAddress));
   } catch (error) {
     assertFault(error);
-    findings.push(fault('login', `networks and limits are not proved: ${error.message}`, CAPABILITIES_HINT));
+    findings.push(fault('login', `cannot verify bound CIDRs and rate limits: ${error.message}`, CAPABILITIES_HINT));
   } finally {
     // The token for another address cannot revoke itself. If this fails, both expire after a minute.
     for (const { token, accessor } of tokens) {
@@ -80,7 +80,7 @@ export async function checkBoundTokens(context: CheckContext, routes: readonly R
     for (const path of [quotaPath, rolePath]) {
       const reply = await send('DELETE', path).catch(() => undefined);
       if (reply === undefined || reply.status >= 300) {
-        findings.push(warning('remains', `${path} may still be there`, `${serverCli()} delete ${path}`));
+        findings.push(warning('remains', `could not confirm that ${path} was deleted`, `${serverCli()} delete ${path}`));
       }
     }
   }
@@ -101,7 +101,7 @@ export async function checkBoundTokens(context: CheckContext, routes: readonly R
 }
 
 const writeRefused = (path: string, reply: Reply): QuorateError =>
-  new QuorateError('denied', `the server answered POST ${path} with ${describeReply(reply)}`);
+  new QuorateError('denied', `POST ${path} failed with ${describeReply(reply)}`);
 
 async function checkAddresses(
   { ownAddress, signal }: CheckContext,
@@ -130,7 +130,7 @@ async function checkAddresses(
   const isAddressSeen = findings.length === 0 && routes.length > 0;
   if (isAddressSeen) {
     const through = routes.length === 1 ? 'one frontend' : `${routes.length} frontends`;
-    findings.push(ok(CLIENT_ADDRESS_CHECK, `the servers see ${ownAddress}, through ${through}`));
+    findings.push(ok(CLIENT_ADDRESS_CHECK, `the servers see the client address ${ownAddress} through ${through}`));
   }
   // Each refusal is an audit entry, so one route of each kind is enough.
   const samples = [false, true].flatMap(

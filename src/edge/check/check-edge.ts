@@ -67,7 +67,7 @@ const UNADDRESSED: Report = {
     {
       ...fault(
         'frontends',
-        "cannot be tested: quorate.yaml has the servers' own addresses, so no request passes through a proxy",
+        "cannot be tested: quorate.yaml lists the servers' direct addresses, so no request passes through a proxy",
         "Set the peers' addresses to those of their frontends, and list the servers under edge: servers.",
       ),
       code: 'doors',

@@ -52,7 +52,7 @@ export async function checkClientsFrontend(context: CheckContext, active: Peer):
   if (first instanceof QuorateError) {
     if (first.code.startsWith('file-') || first.code === 'usage') throw first;
     if (isFromLogin) {
-      const reason = `no connection with the login's certificate (${first.message})`;
+      const reason = `cannot connect with the cert auth method's certificate (${first.message})`;
       return { findings: [anonymous], untested: [skipFrontend(reason)], routes: [] };
     }
     const hint =
@@ -89,12 +89,12 @@ async function checkStrangers(host: string, port: number): Promise<Finding> {
   const about = CLIENT_CERTIFICATE_CHECK;
   const greeting = await greets(host, port, { asks: true });
   if (greeting !== 'closes') {
-    const text = greeting === 'greets' ? 'a client without one gets an answer' : `port ${port} does not answer`;
+    const text = greeting === 'greets' ? 'a client without a certificate gets a response' : `port ${port} is not responding`;
     return fault(about, text, REGENERATE_HINT);
   }
   return (await greets(host, port, { asks: true, identity: await createUntrustedIdentity() })) === 'closes'
-    ? ok(about, 'the clients frontend refuses a client without one, or with a self-signed one')
-    : fault(about, 'a client with a self-signed one is not refused', REGENERATE_HINT);
+    ? ok(about, 'the clients frontend refuses a client with no certificate or a self-signed one')
+    : fault(about, 'a client with a self-signed certificate is not refused', REGENERATE_HINT);
 }
 
 const samplePath = (pattern: string): string => pattern.replace(/\*$/, PROBE_NAME);
@@ -150,10 +150,10 @@ async function checkCertificateHeader(client: FrontendClient): Promise<Finding> 
   const about = CERTIFICATE_HEADER_CHECK;
   const reply = await client.send('sys/leader', { headers: { 'Client-Cert': ':!:' } });
   return hasStatus(reply, 200)
-    ? ok(about, "the servers do not use a client's own Client-Cert header")
+    ? ok(about, 'the servers ignore a Client-Cert header that the client sets')
     : fault(
         about,
-        `a client's own Client-Cert header reaches the server, so it can log in as another client: ${describeReply(reply)}`,
+        `a Client-Cert header that a client sets reaches the server, so clients can impersonate each other: ${describeReply(reply)}`,
         REGENERATE_HINT,
       );
 }

@@ -15,7 +15,7 @@ export async function checkFirewall(input: CheckInput): Promise<Report> {
   if (isOnProxy(input)) {
     const hint = 'Run the check also from a machine that is not a proxy.';
     return {
-      findings: [warning('servers', 'this is a proxy, which may reach them', hint)],
+      findings: [warning('servers', 'not tested: this machine is a proxy, which is allowed to reach the servers', hint)],
       untested: [{ code: 'servers', text: "the servers' firewall: this machine is a proxy", hint }],
     };
   }
@@ -27,10 +27,10 @@ export async function checkFirewall(input: CheckInput): Promise<Report> {
     for (const one of [...proxyPorts, ownPort]) if ((await reach(host, one)).taken) open.push(endpoint(host, one));
     findings.push(
       open.length === 0
-        ? ok(about, 'cannot be reached past the edge')
+        ? ok(about, 'is not directly reachable from this machine')
         : fault(
             about,
-            `can be reached past the edge, at ${open.join(' and ')}`,
+            `is directly reachable, bypassing the proxies, at ${open.join(' and ')}`,
             `In the server's firewall, allow port ${proxyPorts.join(' and ')} for the proxies only, and port ${ownPort} for the other peers.`,
           ),
     );
@@ -46,7 +46,7 @@ export async function checkBlocklist(input: CheckInput): Promise<Report> {
   if (!isOnProxy(input) && !ownAddress.startsWith('127.')) {
     const hint = 'Run the check also on a proxy.';
     return {
-      findings: [warning(about, 'can be tested on a proxy only', hint)],
+      findings: [warning(about, 'the blocklist can be tested only on a proxy', hint)],
       untested: [{ code: 'listed-address', text: 'the blocklist: this machine is not a proxy', hint }],
     };
   }
@@ -65,5 +65,5 @@ export async function checkBlocklist(input: CheckInput): Promise<Report> {
       findings.push(fault(about, `cannot test the blocklist: port ${port} is not responding`, REGENERATE_HINT));
     }
   }
-  return { findings: findings.length === 0 ? [ok(about, 'is refused')] : findings };
+  return { findings: findings.length === 0 ? [ok(about, 'is refused by the blocklist')] : findings };
 }

@@ -13,7 +13,7 @@ const RATE_LIMIT_CHECK = { code: 'rate-limit', subject: 'rate limit' };
 const HEALTH_CHECKS_CHECK = { code: 'health-checks', subject: 'health checks' };
 
 const QUOTAS_PATH = 'sys/quotas/rate-limit';
-const PLAN_HINT = 'Apply quotas.yaml, which quorate deploy haproxy prints.';
+const PLAN_HINT = 'Apply the quotas.yaml that quorate deploy haproxy generates.';
 
 /** Checks that the servers have the quotas of `quorate deploy haproxy`, and do not count health checks. */
 export async function checkQuotas({ edge, send }: CheckContext): Promise<Report> {
@@ -24,7 +24,7 @@ export async function checkQuotas({ edge, send }: CheckContext): Promise<Report>
     const reply = await send('GET', path);
     const isConfig = path === 'sys/quotas/config';
     const about = isConfig ? HEALTH_CHECKS_CHECK : { code: 'rate-limit', subject: `rate limit "${path.slice(path.lastIndexOf('/') + 1)}"` };
-    if (reply.status === 404) findings.push(fault(about, 'is not there', PLAN_HINT));
+    if (reply.status === 404) findings.push(fault(about, 'does not exist', PLAN_HINT));
     else if (reply.status !== 200) {
       findings.push(fault(about, `cannot be read (status ${reply.status})`, CAPABILITIES_HINT));
     } else
@@ -41,10 +41,10 @@ export async function checkQuotas({ edge, send }: CheckContext): Promise<Report>
     );
   }
   const isListed = list.status === 200 || list.status === 404;
-  const hint = `Give the login list on ${QUOTAS_PATH}.`;
+  const hint = `Grant the token the list capability on ${QUOTAS_PATH}.`;
   return {
     findings,
-    untested: isListed ? [] : [{ code: 'other-quotas', text: 'whether other quotas replace these', hint }],
+    untested: isListed ? [] : [{ code: 'other-quotas', text: 'whether other quotas override the generated rate limits', hint }],
   };
 }
 
@@ -56,7 +56,7 @@ function checkExemptions(
   const exempt = Array.isArray(listed) ? listed.map(String) : [];
   const counted = EXEMPT_PATHS.filter((path) => !exempt.includes(path));
   if (counted.length > 0) {
-    return fault(about, `rate limits count ${counted.join(', ')}: a busy server would look like a dead one`, PLAN_HINT);
+    return fault(about, `rate limits apply to ${counted.join(', ')}, so a busy server would fail its health checks`, PLAN_HINT);
   }
   const others = exempt.filter((path) => !EXEMPT_PATHS.includes(path));
   const unlimited = others.filter((path) =>
@@ -65,7 +65,7 @@ function checkExemptions(
   if (unlimited.length > 0)
     return fault(RATE_LIMIT_CHECK, `does not apply to ${unlimited.join(', ')}, which is exempt`, PLAN_HINT);
   if (others.length > 0) return warning(about, `rate limits also exempt ${others.join(', ')}`, PLAN_HINT);
-  return ok(about, 'are not counted by rate limits');
+  return ok(about, 'are exempt from rate limits');
 }
 
 function checkQuota(about: CheckId, expected: Members, actual: Members): Finding {
@@ -73,12 +73,12 @@ function checkQuota(about: CheckId, expected: Members, actual: Members): Finding
     `${String(rate)} requests in ${Number.parseInt(String(interval), 10)} s`;
   const perSecond = ({ rate, interval }: Members): number => Number(rate) / Number.parseInt(String(interval), 10);
   if (!sameField('path', expected['path'], actual) || (actual['role'] ?? '') !== '') {
-    return fault(about, 'applies to other requests than quorate.yaml specifies', PLAN_HINT);
+    return fault(about, 'has a different path or role than quorate.yaml specifies', PLAN_HINT);
   }
   if (['rate', 'interval'].every((key) => sameField(key, expected[key], actual))) {
     return ok(about, `${describe(actual)}, for each address in any network`);
   }
-  const text = `admits ${describe(actual)}, and quorate.yaml specifies ${describe(expected)}`;
+  const text = `allows ${describe(actual)}, but quorate.yaml specifies ${describe(expected)}`;
   // A lower rate still protects the servers.
   return (perSecond(actual) <= perSecond(expected) ? warning : fault)(about, text, PLAN_HINT);
 }

@@ -62,8 +62,8 @@ export async function checkPeerFrontends(context: CheckContext): Promise<RouteRe
         : [
             {
               code: 'peer-identity',
-              text: `which peer answers at the frontend of ${unnamed.join(', ')}: the listener does not name its peer`,
-              hint: 'Install the listeners that quorate deploy haproxy prints now.',
+              text: `which peer responds at the frontend of ${unnamed.join(', ')}: the listener does not identify its peer`,
+              hint: 'Install the listener stanzas that quorate deploy haproxy generates.',
             },
           ],
     routes: reached.map(({ client, isActive }) => ({ client, reachesActive: isActive, terminatesTls: false })),
@@ -80,15 +80,15 @@ const isServerRefusal = (reply: Reply | QuorateError): boolean =>
 function checkOneActive(names: readonly string[]): readonly Finding[] {
   if (names.length === 1) return [];
   if (names.length === 0) return [fault('frontends', "no peer's frontend reaches the active node", UNREACHED_HINT)];
-  const text = `those of ${names.join(' and ')} all reach the active node: shares would go to the wrong peer`;
+  const text = `the frontends of ${names.join(' and ')} all reach the active node: shares would go to the wrong peer`;
   return [fault('frontends', text, REGENERATE_HINT)];
 }
 
 async function checkDrill({ session, send }: CheckContext): Promise<Finding> {
   try {
     const reply = await send('POST', `${await session.peer.endpoint('rotate-root-key')}/update`, {});
-    if (isServerRefusal(reply)) return ok('drill', "a drill's requests pass");
-    return fault('drill', `a drill's request does not reach the server: ${describeReply(reply)}`, REGENERATE_HINT);
+    if (isServerRefusal(reply)) return ok('drill', 'drill requests reach the server');
+    return fault('drill', `a drill request does not reach the server: ${describeReply(reply)}`, REGENERATE_HINT);
   } catch (error) {
     assertFault(error);
     return fault('drill', error.message, error.hint ?? REGENERATE_HINT);

@@ -7,7 +7,7 @@ export function listUntestable({ edge, peers, auditLogs }: CheckInput): readonly
   const aspects: readonly (readonly [applies: boolean, aspect: Untested])[] = [
     [
       auditLogs.length === 0,
-      { code: 'audit-log', text: 'the client address in the audit log', hint: 'Give the log with --audit-log.' },
+      { code: 'audit-log', text: 'the client address in the audit log', hint: 'Pass the audit log to --audit-log.' },
     ],
     [
       edge.proxies.length > 1,

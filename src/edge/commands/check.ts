@@ -24,22 +24,22 @@ import { reach } from '../reach.ts';
 export const command = defineCommand({
   options: {
     'cluster': clusterOptions.cluster,
-    'from': { value: 'ADDRESS', description: 'what the proxies see this machine come from, where NAT is between' },
+    'from': { value: 'ADDRESS', description: "this machine's IP address as the proxies see it, if it is behind NAT" },
     'audit-log': {
       value: 'FILE',
       repeat: true,
-      description: 'the audit log of a peer, to see which address it names; may be given several times',
+      description: "a peer's audit log, to check the client address it records; can be repeated",
     },
     ...loginOption,
   },
   examples: [
     {
       command: 'quorate edge check',
-      text: "from a machine that is not a proxy, with an administrator's token; exit 5 when something is wrong",
+      text: "test from a machine that is not a proxy, with an administrator's token; exits 5 on failure",
     },
     {
       command: 'quorate edge check --login cert,role=erin,certificate=erin.pem,key=erin.key --format json',
-      text: 'with a login that ends with it, for scripts',
+      text: 'log in for this check only, and print JSON',
     },
   ],
   async run(context, values) {
@@ -48,12 +48,12 @@ export const command = defineCommand({
     const choice = defined({ cluster: values.cluster, login: values.login, isDirect: true });
     const { name, config: described, peers, auth } = await context.cluster(choice);
     if (config?.edge[name] === undefined || described === undefined) {
-      throw new QuorateError('cluster-unknown', `quorate.yaml describes no edge of ${name}`, {
+      throw new QuorateError('cluster-unknown', `quorate.yaml has no edge section for cluster ${name}`, {
         hint: 'See quorate deploy haproxy, and docs/edge.md.',
       });
     }
     if (values.from !== undefined && isIP(values.from) === 0)
-      throw new QuorateError('usage', '--from wants an IP address');
+      throw new QuorateError('usage', '--from must be an IP address');
     const edge = describeEdge(config, name, described);
     const auditLogs = openNamedLogs(values['audit-log'] ?? [], context);
     for (const { name: file } of auditLogs) {
@@ -66,7 +66,7 @@ export const command = defineCommand({
     const { host, port } = parseAddress(session.peer.address);
     const frontend = await reach(host, port);
     const ownAddress = values.from ?? (frontend.taken ? frontend.from : undefined);
-    if (ownAddress === undefined) throw new QuorateError('server-unreachable', `${session.peer.name} is gone again`);
+    if (ownAddress === undefined) throw new QuorateError('server-unreachable', `${session.peer.name} became unreachable`);
     const certificate =
       edge.clients === undefined ? undefined : chooseCertificate(context.env, described, session.peer.settings);
     // Not as a cluster's login, which sends more requests than are counted here.
@@ -119,7 +119,7 @@ function reportLines(
     ...(count('warning') === 0 ? [] : [counted(count('warning'), 'warning', 'warnings')]),
     `${untested.length} untested`,
   ];
-  const verdict = isBad ? `The edge of ${cluster} does not hold` : `No fault found in the edge of ${cluster}`;
+  const verdict = isBad ? `The edge of ${cluster} failed the check` : `No problem found in the edge of ${cluster}`;
   return [
     ...findingLines(shown, paint),
     '',

@@ -14,23 +14,23 @@ import { refusedText, TRIAL, TRIAL_ADDRESS } from '../refused.ts';
 /** `quorate deploy haproxy`: all that a cluster's edge is set up with, to be read before it is put in its place. */
 export const command = defineCommand({
   options: {
-    cluster: { value: 'NAME', description: 'which cluster of quorate.yaml, where it describes several' },
-    crowdsec: { description: "also files with which CrowdSec bans who guesses, by the servers' audit logs" },
-    output: { value: 'DIR', description: 'write each file into this folder, in place of printing them all' },
+    cluster: { value: 'NAME', description: 'the cluster to use, if quorate.yaml has several' },
+    crowdsec: { description: 'also generate CrowdSec files that ban brute-force clients' },
+    output: { value: 'DIR', description: 'write the files to this folder instead of printing them' },
   },
   examples: [
     {
       command: 'quorate deploy haproxy',
-      text: "haproxy.cfg, each server's listener, and the rate limits; safe defaults where quorate.yaml has no edge",
+      text: 'print haproxy.cfg, listener stanzas and rate limits; uses safe defaults if quorate.yaml has no edge',
     },
-    { command: 'quorate deploy haproxy --cluster prod-eu --output edge', text: 'the same as files, in a new folder' },
+    { command: 'quorate deploy haproxy --cluster prod-eu --output edge', text: 'write the same files to a new folder' },
   ],
   async run(context, values) {
     const { output, cwd } = context;
     const config = await context.config();
     if (config === undefined) {
-      throw new QuorateError('cluster-unknown', 'there is no quorate.yaml here that describes a cluster', {
-        hint: 'quorate adopt writes one for a cluster that is there; or name yours with --config.',
+      throw new QuorateError('cluster-unknown', 'no quorate.yaml found', {
+        hint: 'Run quorate adopt to create one for an existing cluster, or pass --config FILE.',
       });
     }
     const { name, cluster } = chooseCluster(config, values.cluster);
@@ -38,13 +38,13 @@ export const command = defineCommand({
     const files = { ...(await filesOf(edge)), ...(values.crowdsec === true ? await crowdsecFiles() : {}) };
     if (edge.proxies.length === 0) {
       output.warn(
-        `no proxy is let in yet: write their addresses, as the servers see them, into quorate.yaml (edge: ${name}: proxies)`,
+        `no proxy is authorised yet: add the proxies' addresses, as the servers see them, to quorate.yaml (edge: ${name}: proxies)`,
       );
     }
     const listeners = new Set(edge.frontends.map(({ host, port }) => endpoint(host, port)));
     if (listeners.size < edge.frontends.length) {
       output.warn(
-        `some peers have the same address and port for the proxies: give each its own (edge: ${name}: servers)`,
+        `several peers have the same backend address and port: give each peer a different one (edge: ${name}: servers)`,
       );
     }
     if (values.output === undefined) {

@@ -25,23 +25,23 @@ const LARGEST_DATABASE = 256 << 20;
 export const command = defineCommand({
   options: {
     cluster: clusterOptions.cluster,
-    file: { value: 'FILE', description: `where the proxy has its list (default: ${REFUSED_FILE})` },
-    socket: { value: 'PATH', description: `the runtime API of HAProxy (default: ${SOCKET})` },
+    file: { value: 'FILE', description: `HAProxy's blocklist map file (default: ${REFUSED_FILE})` },
+    socket: { value: 'PATH', description: `HAProxy's Runtime API socket (default: ${SOCKET})` },
   },
   examples: [
     {
       command: 'quorate edge refresh',
-      text: 'on each proxy, by a timer; exit 5 when a list is stale or broken, and all others are in force',
+      text: 'run on each proxy from a timer; exits 5 if a list is stale or invalid, and still applies the others',
     },
   ],
   async run(context, values) {
     const config = await context.config();
-    if (config === undefined) throw new QuorateError('cluster-unknown', 'there is no quorate.yaml here');
+    if (config === undefined) throw new QuorateError('cluster-unknown', 'no quorate.yaml found');
     const { name } = chooseCluster(config, values.cluster);
     const sources = sourcesOf(config.edge[name]?.refuse, config.folder);
     if (sources.length === 0) {
-      throw new QuorateError('usage', `quorate.yaml names nobody to refuse at the edge of ${name}`, {
-        hint: `Name lists or countries under edge: ${name}: refuse. See docs/edge.md.`,
+      throw new QuorateError('usage', `quorate.yaml configures no blocklist for the edge of ${name}`, {
+        hint: `Add lists or countries under edge: ${name}: refuse. See docs/edge.md.`,
       });
     }
     const file = resolve(context.cwd, values.file ?? REFUSED_FILE);
@@ -51,7 +51,7 @@ export const command = defineCommand({
         throw error;
       }),
     );
-    const { refused, findings } = await context.output.progress('reading the lists', () => refresh(sources, before));
+    const { refused, findings } = await context.output.progress('reading the blocklists', () => refresh(sources, before));
     const text = refusedText(refused);
     await makeFolder(dirname(file));
     await replaceFile(file, text);
@@ -64,11 +64,11 @@ export const command = defineCommand({
 
 async function handOver({ output }: Context, socket: string, file: string, text: string): Promise<Finding> {
   try {
-    await output.progress('handing them to HAProxy', () => replaceMap(socket, file, text));
-    return ok(HAPROXY_CHECK, 'refuses them from now on');
+    await output.progress('loading the blocklists into HAProxy', () => replaceMap(socket, file, text));
+    return ok(HAPROXY_CHECK, 'has loaded the new blocklist');
   } catch (error) {
     if (!isQuorateError(error)) throw error;
-    return fault(HAPROXY_CHECK, `${error.message}: it takes ${file} when it starts`, error.hint);
+    return fault(HAPROXY_CHECK, `${error.message}; HAProxy will load ${file} when it next starts`, error.hint);
   }
 }
 

@@ -118,7 +118,7 @@ export const describeLogsWithoutEntries = (logs: readonly LogSummary[]): string[
   logs.filter((log) => !hasAuditEntries(log)).map(({ name }) => `No audit entry in ${name}`);
 
 export const UNREADABLE_LOG_HINT =
-  'Each entry must be whole, in the format json, on one line: see docs/watch.md#log-formats. Check that no collector truncates or drops lines.';
+  'Each entry must be complete JSON on one line: see docs/watch.md#log-formats. Check that no log collector truncates or drops lines.';
 
 /** The read position in one log. */
 class Cursor {

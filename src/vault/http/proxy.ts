@@ -49,7 +49,7 @@ export function parseProxy(text: string, source: string): ForwardProxy {
 
 function invalidProxyError(source: string): QuorateError {
   return new QuorateError('usage', `${source} is not the URL of an HTTP or SOCKS5 proxy`, {
-    hint: 'Write it like http://proxy.example:3128 or socks5://127.0.0.1:1080. Percent-encode special characters in a user name or password.',
+    hint: 'Use a URL such as http://proxy.example:3128 or socks5://127.0.0.1:1080. Percent-encode special characters in a user name or password.',
   });
 }
 

@@ -53,7 +53,7 @@ export async function openTunnel(options: TunnelOptions, cancel: AbortSignal | u
 
 function connectToProxy({ proxy: { protocol, host, port }, proxyContext }: TunnelOptions): Socket {
   if (protocol !== 'https') return connect({ host, port });
-  if (proxyContext === undefined) throw new QuorateError('bug', 'an https proxy without its CAs');
+  if (proxyContext === undefined) throw new QuorateError('bug', 'the CA certificates for an https proxy are missing');
   const serverName = isAddressLiteral(host) ? {} : { servername: host };
   return connectTls({ host, port, secureContext: proxyContext, rejectUnauthorized: true, ...serverName });
 }
@@ -117,7 +117,7 @@ function proxyConnectionError(options: TunnelOptions, error: unknown): QuorateEr
 
 function protocolError(options: TunnelOptions): QuorateError {
   const { protocol, source } = options.proxy;
-  const problem = `does not answer as ${protocol === 'socks5' ? 'a SOCKS5' : 'an HTTP'} proxy`;
+  const problem = `does not respond as ${protocol === 'socks5' ? 'a SOCKS5' : 'an HTTP'} proxy`;
   return proxyError(options, problem, `Correct the scheme or the port in ${source}.`);
 }
 

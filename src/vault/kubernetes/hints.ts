@@ -7,6 +7,6 @@ export const POD_HINTS = {
   noTls: `${PLAINTEXT_NOTICE} Enable TLS in the pods, or accept this: accept-plaintext: true under kubernetes in quorate.yaml, or quorate adopt --accept-plaintext.`,
   hasTls: 'Remove accept-plaintext, and name the CA: ca in quorate.yaml, or quorate adopt --ca FILE.',
   wrongName:
-    'Name one of them: server-name under kubernetes in quorate.yaml, or VAULT_TLS_SERVER_NAME when adopting the cluster.',
+    'Specify a name that the certificate has: server-name under kubernetes in quorate.yaml, or VAULT_TLS_SERVER_NAME when adopting the cluster.',
   redirect: 'This pod is a standby. Run the command again without --peer, so that quorate finds the active pod.',
 } as const;

@@ -46,8 +46,8 @@ const understand =
   ({ name }: Peer, mount: string): Understand =>
   ({ status, errors }) => {
     if (status !== 400 || !errors.some((line) => /invalid (?:role|secret)/i.test(line))) return undefined;
-    return new QuorateError('denied', `${name} refused the role id or the secret id at auth/${mount}`, {
-      hint: 'A secret id expires, and may be good for a few logins only: issue a new one. A role id stays.',
+    return new QuorateError('denied', `${name} rejected the role ID or the secret ID at auth/${mount}`, {
+      hint: 'The secret ID may have expired or run out of uses: issue a new one. The role ID does not change.',
     });
   };
 

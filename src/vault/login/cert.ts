@@ -30,13 +30,13 @@ export const understandCertificate =
     const says = (text: RegExp): boolean => errors.some((line) => text.test(line));
     const at = `auth/${auth.mount}`;
     if (sawNone(reply)) {
-      return new QuorateError('login-untrusted', `${name} saw no client certificate, for the login at ${at}`, {
-        hint: 'Name certificate and key under auth. What ends TLS before the server, such as a load balancer, keeps it from the server.',
+      return new QuorateError('login-untrusted', `${name} received no client certificate for the login at ${at}`, {
+        hint: 'Set certificate and key under auth. Check that no load balancer or proxy terminates TLS in front of the server.',
       });
     }
     if (says(/no chain matching all constraints/i)) {
-      return new QuorateError('login-claims', `${name} trusts the certificate, but takes none of its names at ${at}`, {
-        hint: 'Compare its names and extensions with what the role allows: allowed_common_names, allowed_dns_sans and the like.',
+      return new QuorateError('login-claims', `${name} trusts the client certificate, but does not allow any of its names at ${at}`, {
+        hint: "Compare the certificate's names and extensions with the role's constraints, such as allowed_common_names and allowed_dns_sans.",
       });
     }
     if (says(/failed to match all constraints/i)) {
@@ -54,8 +54,8 @@ export const understandCertificate =
       new QuorateError('login-untrusted', `${name} does not trust the client certificate at ${at}`, {
         hint:
           auth.role === undefined
-            ? 'Is its authority the one that a role of this method names?'
-            : `Is there a role ${auth.role}, and is the certificate of the authority that it names?`,
+            ? 'Check that a role of this auth method trusts the CA that issued this certificate.'
+            : `Check that role ${auth.role} exists and trusts the CA that issued this certificate.`,
       })
     );
   };
@@ -65,12 +65,12 @@ async function outOfDate({ certificate: file }: AuthOf<'cert'>): Promise<Quorate
   const { validFrom, validTo } = new X509Certificate(await readCertificates(file));
   if (Date.parse(validTo) < Date.now()) {
     return new QuorateError('login-expired', `the client certificate in ${file} has expired (${validTo})`, {
-      hint: 'Have a new one issued.',
+      hint: 'Request a new certificate.',
     });
   }
   if (Date.parse(validFrom) > Date.now()) {
     return new QuorateError('login-clock', `the client certificate in ${file} is not valid yet (${validFrom})`, {
-      hint: "Is this machine's clock right?",
+      hint: "Check this machine's clock.",
     });
   }
   return undefined;

@@ -23,8 +23,8 @@ export async function githubToken(env: Environment, audience: string, signal?: A
   const address = env['ACTIONS_ID_TOKEN_REQUEST_URL'] ?? '';
   const bearer = env['ACTIONS_ID_TOKEN_REQUEST_TOKEN'] ?? '';
   if (address === '' || bearer === '') {
-    throw new QuorateError('token-missing', 'GitHub gives this job no token', {
-      hint: 'The job needs "permissions: id-token: write"; jobs for pull requests from forks never get one.',
+    throw new QuorateError('token-missing', 'GitHub Actions provides no OIDC token to this job', {
+      hint: 'Add "permissions: id-token: write" to the job. Jobs for pull requests from forks never get an OIDC token.',
     });
   }
   const url = serviceAddress(address);
@@ -52,7 +52,7 @@ function serviceAddress(text: string): URL {
   const near = url?.hostname === '127.0.0.1' || url?.hostname === '[::1]' || url?.hostname === 'localhost';
   if (url !== null && (url.protocol === 'https:' || (url.protocol === 'http:' && near))) return url;
   throw new QuorateError('environment-hostile', 'ACTIONS_ID_TOKEN_REQUEST_URL is not an https address', {
-    hint: "The runner sets it. The job's token would be asked for in clear.",
+    hint: "Use the value that the runner sets. Otherwise the job's OIDC token would be requested in plaintext.",
   });
 }
 
@@ -119,22 +119,22 @@ function tokenIn(body: Uint8Array): Secret {
     // The parser's error quotes what it read.
   }
   if (typeof value === 'string' && value !== '') return Secret.fromText(value);
-  throw new QuorateError('server-response', "GitHub's token service answered without a token", {
-    hint: 'Is ACTIONS_ID_TOKEN_REQUEST_URL what the runner set?',
+  throw new QuorateError('server-response', "the response from GitHub's OIDC token service contains no token", {
+    hint: 'Check that ACTIONS_ID_TOKEN_REQUEST_URL has the value that the runner set.',
   });
 }
 
 function refusal(status: number): QuorateError {
   if (status === 0) {
-    return new QuorateError('server-unreachable', "GitHub's token service cannot be reached", {
-      hint: 'Does this runner reach the host of ACTIONS_ID_TOKEN_REQUEST_URL without a proxy?',
+    return new QuorateError('server-unreachable', "GitHub's OIDC token service is unreachable", {
+      hint: 'Check that this runner can reach the host in ACTIONS_ID_TOKEN_REQUEST_URL without a proxy.',
     });
   }
-  return new QuorateError('denied', `GitHub's token service gave no token (status ${status})`, {
-    hint: 'The job needs "permissions: id-token: write", and its request token ends with the job.',
+  return new QuorateError('denied', `GitHub's OIDC token service did not issue a token (status ${status})`, {
+    hint: 'Add "permissions: id-token: write" to the job. Its request token expires when the job finishes.',
   });
 }
 
 function cancelled(): QuorateError {
-  return new QuorateError('cancelled', "asking for the job's token was cancelled");
+  return new QuorateError('cancelled', "cancelled while requesting the job's OIDC token");
 }

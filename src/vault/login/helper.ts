@@ -75,9 +75,9 @@ export async function tokenFromHelper(helper: string, env: Environment, signal?:
       });
       child.once('close', resolve);
     });
-    if (signal?.aborted === true) throw new QuorateError('cancelled', 'asking the token helper was cancelled');
+    if (signal?.aborted === true) throw new QuorateError('cancelled', 'cancelled while waiting for the token helper');
     if (status !== 0 || size > LONGEST_TOKEN) {
-      throw new QuorateError('program-failed', `the token helper ${helper} gave no token`);
+      throw new QuorateError('program-failed', `the token helper ${helper} did not return a token`);
     }
     return tokenIn(chunks);
   } finally {

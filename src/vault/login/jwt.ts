@@ -43,8 +43,8 @@ async function tokenFor(auth: AuthOf<'jwt'>, { env, signal }: Surroundings): Pro
   if (file !== undefined) return readSecretFile(file, { form: 'word' });
   const value = env[variable]?.trim() ?? '';
   if (value !== '') return Secret.fromText(value);
-  throw new QuorateError('token-missing', `the variable ${variable} holds no token`, {
-    hint: 'In GitLab a job has it by id_tokens, with aud; not in jobs that a fork started.',
+  throw new QuorateError('token-missing', `the variable ${variable} is empty or not set: it must contain a JWT`, {
+    hint: 'In GitLab, define it under id_tokens, with aud. Jobs started from a fork do not get one.',
   });
 }
 

@@ -42,8 +42,8 @@ export async function loginAt(
   if (reply.status !== 200) throw notReady(peer, reply) ?? (await understand(reply)) ?? refused(peer, path, reply);
   const auth = readAuth(reply.body);
   if (auth === undefined) {
-    throw new QuorateError('server-unsupported', `${peer.name} gave no token for ${path}`, {
-      hint: 'It may want a second factor, which quorate does not speak: log in with bao, and use that token.',
+    throw new QuorateError('server-unsupported', `${peer.name} returned no token for ${path}`, {
+      hint: 'The server may require MFA, which quorate does not support: log in with bao, and use that token.',
     });
   }
   const token = Secret.fromText(auth.token);
@@ -59,8 +59,8 @@ export async function loginAt(
 export function notReady({ name }: Peer, { status, errors }: Reply): QuorateError | undefined {
   const away = status >= 500 && errors.some((line) => /not active|no active|leader|standby/i.test(line));
   if (!away) return undefined;
-  return new QuorateError('not-ready', `${name} knows no leader to log in at`, {
-    hint: 'The cluster elects one within seconds, unless too many of its peers are away: quorate status.',
+  return new QuorateError('not-ready', `cannot log in: ${name} finds no active node`, {
+    hint: 'An election takes a few seconds, unless too many peers are offline. Run quorate status.',
   });
 }
 
@@ -68,17 +68,17 @@ function refused(peer: Peer, path: string, reply: Reply): QuorateError {
   const says = (text: RegExp): boolean => reply.errors.some((line) => text.test(line));
   if (reply.status === 400 && says(/\binvalid\b.*\b(id|password|credential)/i)) {
     return new QuorateError('denied', `${peer.name} refused the credentials for ${path}`, {
-      hint: 'Are they right, and not used up or expired?',
+      hint: 'Check that the credentials are correct, and not used up or expired.',
     });
   }
   if (says(/CIDR/)) {
-    return new QuorateError('denied', `${peer.name} takes no login at ${path} from this machine's address`, {
-      hint: 'The role is bound to networks: run it there, or have this network added.',
+    return new QuorateError('denied', `${peer.name} does not allow login at ${path} from this machine's address`, {
+      hint: "Run the command from a network in the role's bound CIDRs, or add this network to them.",
     });
   }
   if (reply.status === 403) {
     return new QuorateError('denied', `${peer.name} denied POST ${path}: ${reply.errors.join('; ')}`, {
-      hint: `Is this auth method enabled at that mount, in this namespace? ${serverCli()} auth list shows it.`,
+      hint: `Check that the auth method is enabled at this mount, in this namespace: ${serverCli()} auth list.`,
     });
   }
   return refusal(peer.name, `POST ${path}`, reply);

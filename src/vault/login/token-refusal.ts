@@ -36,40 +36,40 @@ export function understandToken(login: TokenLogin): Understand {
       return timeRefusal({ peer: peer.name, at, early, claims, skew: await skewOf(login) });
     }
     if (says(/audience/i)) {
-      return new QuorateError('login-audience', `the token is for another audience than the role ${role} takes`, {
-        hint: `Ask for one with an audience that bound_audiences of the role names.${saying(claims, 'aud')}`,
+      return new QuorateError('login-audience', `the JWT's audience does not match the role ${role}`, {
+        hint: `Request a JWT with an audience from the role's bound_audiences.${saying(claims, 'aud')}`,
       });
     }
     if (says(/service account name not authorized|namespace not authorized/i)) {
-      return new QuorateError('login-claims', `the role ${role} at ${at} is for other service accounts`, {
-        hint: `Compare its bound service account names and namespaces.${saying(claims, 'sub')}`,
+      return new QuorateError('login-claims', `the role ${role} at ${at} does not allow this service account`, {
+        hint: `Check the role's bound service account names and namespaces.${saying(claims, 'sub')}`,
       });
     }
     const [, claim] = says(/claim "([\w./:-]{1,80})" (?:does not match|is missing|not found)/) ?? [];
     if (claim !== undefined || says(/validating claims/i)) {
-      const named = claim === undefined ? 'a claim' : `its claim ${claim}`;
-      return new QuorateError('login-claims', `the role ${role} at ${at} is not for this token: ${named} differs`, {
-        hint: `Compare bound_claims of the role: is it for another repository, branch or environment?${saying(claims, claim ?? 'sub')}`,
+      const named = claim === undefined ? 'a claim' : `the claim ${claim}`;
+      return new QuorateError('login-claims', `the role ${role} at ${at} rejects this JWT: ${named} does not match`, {
+        hint: `Check the repository, branch and environment in the role's bound_claims.${saying(claims, claim ?? 'sub')}`,
       });
     }
     if (says(/issuer/i)) {
-      return new QuorateError('login-untrusted', `${at} believes another issuer than this token's`, {
-        hint: `Compare bound_issuer of the method's configuration.${saying(claims, 'iss')}`,
+      return new QuorateError('login-untrusted', `${at} does not trust the issuer of this JWT`, {
+        hint: `Check bound_issuer in the auth method's configuration.${saying(claims, 'iss')}`,
       });
     }
     if (says(/invalid role name|role .{0,80}could not be found|unknown role/i)) {
       return new QuorateError('login-role', `${peer.name} has no role ${role} at ${at}`, {
-        hint: 'Is it spelled right, and is the mount the right one?',
+        hint: 'Check the role name and the mount path.',
       });
     }
     if (says(/signature|three parts|malformed/i)) {
       return new QuorateError(
         'login-untrusted',
         claims === undefined
-          ? 'what was given as a token is no signed token'
-          : `no key that ${at} believes has signed this token`,
+          ? 'the supplied token is not a JWT'
+          : `this JWT is not signed by a key that ${at} trusts`,
         {
-          hint: `Is the method configured for the system that issued it?${saying(claims, 'iss')}`,
+          hint: `Check that the auth method is configured for the JWT's issuer.${saying(claims, 'iss')}`,
         },
       );
     }
@@ -80,9 +80,9 @@ export function understandToken(login: TokenLogin): Understand {
     }
     return new QuorateError(
       'login-untrusted',
-      `${peer.name} denied the login at ${at}: Kubernetes did not confirm it`,
+      `${peer.name} denied the login at ${at}: Kubernetes did not validate the service account token`,
       {
-        hint: 'Is the method enabled there, can the server reach the Kubernetes API, may its reviewer create TokenReviews, and does the service account still exist? The server log says which (level debug).',
+        hint: 'Check that the auth method is enabled there, the server can reach the Kubernetes API, its token reviewer can create TokenReviews, and the service account still exists. The server logs the cause at debug level.',
       },
     );
   };
@@ -90,7 +90,7 @@ export function understandToken(login: TokenLogin): Understand {
 
 function saying(claims: Claims | undefined, name: string): string {
   const value = claims?.show(name);
-  return value === undefined ? '' : ` The token says ${name} = ${value}.`;
+  return value === undefined ? '' : ` The JWT has ${name} = ${value}.`;
 }
 
 /** Milliseconds that the server is ahead of this machine; undefined where it does not say. */
@@ -120,28 +120,28 @@ export function timeRefusal(seen: {
   const clocks =
     Math.abs(skew) < SKEW
       ? ''
-      : ` The clock of ${peer} is ${seconds(skew)} ${skew > 0 ? 'ahead' : 'behind'} of this machine's.`;
+      : ` The clock of ${peer} is ${seconds(skew)} ${skew > 0 ? 'ahead of' : 'behind'} this machine's.`;
   if (early) {
     const ahead = (claims?.begins ?? now) - now;
     const issuer =
       ahead > SKEW && clocks === ''
-        ? ` It begins ${seconds(ahead)} from now: the clock of whoever issued it is ahead.`
+        ? ` The JWT becomes valid in ${seconds(ahead)}: the issuer's clock is ahead.`
         : '';
-    return new QuorateError('login-clock', `the token for ${at} is not valid yet, says ${peer}`, {
-      hint: `Set the clocks right (NTP).${clocks}${issuer}`,
+    return new QuorateError('login-clock', `${peer} reports that the JWT for ${at} is not valid yet`, {
+      hint: `Synchronise the clocks (NTP).${clocks}${issuer}`,
     });
   }
   if (claims?.expires !== undefined && claims.expires > now) {
     return new QuorateError(
       'login-clock',
-      `the token for ${at} has expired, says ${peer}; by this machine it has not`,
+      `${peer} reports that the JWT for ${at} has expired, but by this machine's clock it is still valid`,
       {
-        hint: `Set the clocks right (NTP).${clocks}`,
+        hint: `Synchronise the clocks (NTP).${clocks}`,
       },
     );
   }
   const since = claims?.expires === undefined ? '' : ` ${seconds(now - claims.expires)} ago`;
-  return new QuorateError('login-expired', `the token for ${at} expired${since}`, {
-    hint: `Log in soon after the token was issued: a CI system's lives for minutes.${clocks}`,
+  return new QuorateError('login-expired', `the JWT for ${at} expired${since}`, {
+    hint: `Log in soon after the JWT is issued: CI tokens expire within minutes.${clocks}`,
   });
 }

@@ -22,8 +22,8 @@ export const withSurroundingToken: LoginMethod<'token'> = async (peer, _auth, su
   const mayBeAgent = unchecked || readVariable(env, 'AGENT_ADDR') !== undefined;
   const login = mayBeAgent ? await loginWithAutoAuth(peer, options) : undefined;
   if (login !== undefined) return login;
-  throw new QuorateError('token-missing', 'there is no token', {
-    hint: `Log in with ${serverCli()} login, set ${cliVariable('TOKEN')}, or describe a login under auth in quorate.yaml. An agent needs use_auto_auth_token = true.`,
+  throw new QuorateError('token-missing', 'no token was found', {
+    hint: `Log in with ${serverCli()} login, set ${cliVariable('TOKEN')}, or configure an auth method under auth in quorate.yaml. An agent needs use_auto_auth_token = true.`,
   });
 };
 
@@ -94,8 +94,8 @@ async function fromTokenFile(env: Environment, home: string): Promise<Secret | u
 function checkToken(token: Secret): void {
   const fine = token.expose((bytes) => bytes.length > 0 && bytes.every((byte) => byte > 0x20 && byte < 0x7f));
   if (!fine) {
-    throw new QuorateError('file-invalid', 'what should be a token is empty or holds characters that no token has', {
-      hint: `A token is one line without blanks, such as ${serverCli()} login stores it.`,
+    throw new QuorateError('file-invalid', 'the token is empty or contains invalid characters', {
+      hint: `Provide the token as one line without spaces, as ${serverCli()} login stores it.`,
     });
   }
 }

@@ -19,7 +19,7 @@ async function passwordFor(auth: AuthOf<'userpass'>, ask: (() => Promise<Secret>
   const file = auth['password-file'];
   if (file !== undefined) return readSecretFile(file);
   if (ask !== undefined) return ask();
-  throw new QuorateError('token-missing', `there is no password for ${auth.username}`, {
-    hint: 'Name a file with mode 0600 as password-file, or log in at a terminal.',
+  throw new QuorateError('token-missing', `no password was provided for ${auth.username}`, {
+    hint: 'Set password-file to a file with mode 0600, or run the command in a terminal.',
   });
 }

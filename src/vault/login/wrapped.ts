@@ -25,16 +25,16 @@ export async function unwrapSecretId(
   const anonymous = peer.session();
   const look = await anonymous.request('POST', LOOKUP, { token: wrapping }, { ...options, repeatable: true });
   if (look.status >= 500) throw notReady(peer, look) ?? refusal(peer.name, `POST ${LOOKUP}`, look);
-  if (look.status !== 200) throw opened('it is not valid any more');
+  if (look.status !== 200) throw opened('the wrapping token is no longer valid');
   const path = new Fields(dataOf(look.body)).textIfAny('creation_path') ?? '';
-  if (!isSecretIdPath(path, mount)) throw opened(`it was not made for a secret id of auth/${mount}`);
+  if (!isSecretIdPath(path, mount)) throw opened(`the wrapping token was not created for a secret ID of auth/${mount}`);
   const session = peer.session(wrapping);
   try {
     const reply = await unwrap(session, options);
     if (reply.status >= 500) throw refusal(peer.name, `POST ${UNWRAP}`, reply);
-    if (reply.status !== 200) throw opened('somebody opened it a moment ago');
+    if (reply.status !== 200) throw opened('another client has just unwrapped it');
     const secretId = new Fields(dataOf(reply.body)).textIfAny('secret_id');
-    if (secretId === undefined || secretId === '') throw opened('there is something else than a secret id in it');
+    if (secretId === undefined || secretId === '') throw opened('the unwrapped response contains no secret ID');
     return Secret.fromText(secretId);
   } finally {
     session.close();
@@ -50,8 +50,8 @@ async function unwrap(session: ReturnType<Peer['session']>, options: CallOptions
     return await session.request('POST', UNWRAP, {}, { ...options, onSent });
   } catch (error) {
     if (!seen.sent || !isQuorateError(error) || error.code === 'bug') throw error;
-    throw new QuorateError('outcome-unknown', 'the wrapped secret id was sent to be opened, and no answer came', {
-      hint: 'It may be opened, and then nobody has it: destroy it on the server, and issue a new one.',
+    throw new QuorateError('outcome-unknown', 'the request to unwrap the secret ID was sent, but no response arrived', {
+      hint: 'The secret ID may have been unwrapped and lost: destroy it on the server, and issue a new one.',
     });
   }
 }
@@ -63,7 +63,7 @@ function isSecretIdPath(path: string, mount: string): boolean {
 }
 
 function opened(why: string): QuorateError {
-  return new QuorateError('login-wrap-opened', `the wrapped secret id cannot be used: ${why}`, {
-    hint: "Unless it has expired, or an earlier run opened it, somebody else has: destroy the role's secret ids, look for sys/wrapping/unwrap in the audit log, and issue a new one.",
+  return new QuorateError('login-wrap-opened', `the wrapped secret ID cannot be used: ${why}`, {
+    hint: "Unless it expired or an earlier run unwrapped it, treat it as stolen: destroy the role's secret IDs, search the audit log for sys/wrapping/unwrap, and issue a new one.",
   });
 }

@@ -41,8 +41,8 @@ export async function applyChanges(session: Session, changes: readonly Change[],
     const isOld = (now: Change): boolean => now.state !== 'same' && sameChange(now, change);
     const after = await readBackFrom(resource.path, () => findChange(session, resource, signal), isOld, { signal });
     if (after.state !== 'same') {
-      throw new QuorateError('server-response', `${resource.path} does not read back as it was written`, {
-        hint: 'Does somebody else set it up too? Run the setup again, and see what differs.',
+      throw new QuorateError('server-response', `${resource.path} was written, but reading it back returns different values`, {
+        hint: 'Another client may be changing it. Run the setup again to see the differences.',
       });
     }
     options.onDone(change);
@@ -59,14 +59,14 @@ function checkAndSet({ resource, state, version }: Change): Readonly<Record<stri
 const sameChange = (one: Change, other: Change): boolean =>
   one.state === other.state && isDeepStrictEqual(one.lines, other.lines);
 
-const RACED = 'Somebody else has changed it meanwhile. Run the setup again, and see what differs.';
+const RACED = 'Another client changed it in the meantime. Run the setup again to see the differences.';
 
 function hintFor(path: string): string | undefined {
   if (path.includes('/config/')) {
-    return 'Can the server reach the database at the address in the file, with that TLS mode and password? If the certificate is from an authority of your own, the server needs that too: ca-on-server for PostgreSQL, ca for others.';
+    return 'Check that the server can reach the database with the address, TLS mode and password in the setup file. For a private CA, the server needs its certificate too: ca-on-server for PostgreSQL, ca for others.';
   }
   return path.startsWith('auth/') && path.endsWith('/config')
-    ? 'Can the server reach the issuer in the file? If it cannot, give it the keys there: public-keys: FILE.'
+    ? 'Check that the server can reach the JWT issuer. If it cannot, put the keys in the setup file: public-keys: FILE.'
     : undefined;
 }
 

@@ -36,8 +36,8 @@ export async function findChange(session: Session, resource: Resource, signal: A
   const live = await readLive(session, path, signal);
   if (live === undefined) {
     if (kind === 'foreign') {
-      throw new QuorateError('preflight-failed', `there is nothing at ${path}, and this setup does not make it`, {
-        hint: 'Enable and configure it first: it decides whose tokens are believed.',
+      throw new QuorateError('preflight-failed', `${path} does not exist, and this setup does not create it`, {
+        hint: 'Enable and configure the auth method first, so that it trusts the correct JWT issuer.',
       });
     }
     const lines = Object.entries(data).flatMap(([key, value]) => diffLines('', shown(key, value)));
@@ -47,8 +47,8 @@ export async function findChange(session: Session, resource: Resource, signal: A
     if (Object.entries(data).every(([key, value]) => sameValue(value, live[key]))) {
       return { resource, state: 'same', lines: [] };
     }
-    throw new QuorateError('preflight-failed', `what is at ${path} is of another type or version`, {
-      hint: 'Choose another mount in the file, or move that one away.',
+    throw new QuorateError('preflight-failed', `the existing mount at ${path} has a different type or version`, {
+      hint: 'Choose another mount path in the setup file, or move the existing mount.',
     });
   }
   const different = Object.entries(data).filter(([key, value]) => !isSame(key, value, live));
@@ -95,7 +95,7 @@ async function readLive(session: Session, path: string, signal: AbortSignal): Pr
     return undefined;
   }
   if (reply.status !== 200) {
-    const hint = 'A setup needs a token that may read and write mounts, policies, roles and what is in the mounts.';
+    const hint = "Use a token that can read and write mounts, policies, roles and the mounts' contents.";
     throw refusal(session.peer.name, `GET ${path}`, reply, hint);
   }
   const body = reply.body as { readonly data?: unknown };

@@ -8,7 +8,7 @@ import { DURATION, parseDuration } from '../../core/duration.ts';
 export const name = v.pipe(v.string(), v.regex(/^[a-z0-9][a-z0-9_-]{0,47}$/, 'lowercase letters, digits, - and _'));
 export const seconds = v.pipe(
   v.string(),
-  v.regex(DURATION, 'a time such as 90s, 15m or 1h30m'),
+  v.regex(DURATION, 'a duration such as 90s, 15m or 1h30m'),
   v.transform((text) => parseDuration(text) ?? 0),
   v.minValue(10, 'at least 10s'),
 );
@@ -61,7 +61,7 @@ const jwt = {
     v.record(text, v.union([text, v.pipe(v.array(text), v.minLength(1))])),
     v.check(
       (claims) => namesOwner(claims),
-      'say whose jobs may log in, by repository, project_path or sub, for example: jobs of any project have the other claims',
+      'bind a claim that identifies your project, such as repository, project_path or sub: jobs of any project can match the other claims',
     ),
   ),
 };
@@ -98,7 +98,7 @@ export function loginSchema<const E extends v.ObjectEntries>(own: E, keyTtl: str
       v.check((one) => {
         const { match, claims } = one as unknown as Jwt;
         return match === 'glob' || !hasStar(claims);
-      }, 'a claim with * needs match: glob, without which it matches only that text'),
+      }, 'a claim with * requires match: glob; otherwise the * is matched literally'),
       v.check((one) => {
         const { issuer, 'public-keys': keys, 'issuer-ca': ca } = one as unknown as Jwt;
         return issuer !== undefined || (keys === undefined && ca === undefined);
@@ -113,15 +113,15 @@ export function loginSchema<const E extends v.ObjectEntries>(own: E, keyTtl: str
       v.check((one) => {
         const { certificate, authority, 'certificate-ttl': ttl } = one as unknown as Cert;
         return certificate === undefined ? authority !== undefined : authority === undefined && ttl === undefined;
-      }, 'name the file of certificate, or the PKI engine of authority, which certificate-ttl is for'),
+      }, 'set either certificate (a file) or authority (a PKI engine); certificate-ttl requires authority'),
       v.check((one) => {
         const { authority, 'dns-names': dns, 'common-names': common } = one as unknown as Cert;
         return authority === undefined || (dns === undefined && common === undefined);
-      }, 'leave out dns-names and common-names: certificates of authority are made for the role'),
+      }, 'omit dns-names and common-names: with authority, certificates are issued for the role'),
       v.check((one) => {
         const { authority, 'dns-names': dns, 'common-names': common } = one as unknown as Cert;
         return authority !== undefined || dns !== undefined || common !== undefined;
-      }, 'say which certificates may log in, by dns-names or common-names: an authority issues others too'),
+      }, 'set dns-names or common-names: otherwise every certificate from this CA could log in'),
     ),
   ]);
 }

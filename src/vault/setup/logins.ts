@@ -126,7 +126,7 @@ export async function readLoginFiles(setupFile: string, logins: readonly LoginMe
 async function readPem(file: string): Promise<string> {
   const text = await readCertificates(file);
   if (/-----BEGIN [A-Z ]*PRIVATE KEY-----/.test(text)) {
-    throw new QuorateError('file-invalid', `${file} contains a private key, which must not be here`, {
+    throw new QuorateError('file-invalid', `${file} must not contain a private key`, {
       hint: 'Give a file with public keys or certificates only.',
     });
   }

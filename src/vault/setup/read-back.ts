@@ -23,8 +23,8 @@ export async function readBackFrom<T>(
     const found = await look();
     if (!isOld(found)) return found;
     if (Date.now() + wait > until) {
-      throw new QuorateError('outcome-unknown', `${path} was ${what}, and is not yet read back`, {
-        hint: 'The server took it, and still shows what was there before. Is a standby behind its leader (quorate status)? Run it again: what is done is left out.',
+      throw new QuorateError('outcome-unknown', `${path} was ${what}, but the change is not visible yet`, {
+        hint: 'The server accepted the change, but still returns the old state. Check quorate status for a lagging standby, and run the command again: completed steps are skipped.',
       });
     }
     await pause(wait, undefined, { signal }).catch(() => {

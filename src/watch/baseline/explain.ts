@@ -10,9 +10,9 @@ const MOST = 20;
 
 const TITLES: Readonly<Record<Kind, string>> = {
   secrets: 'Secrets read for the first time',
-  credentials: 'Credentials made',
+  credentials: 'Credentials issued',
   logins: 'Logins',
-  refusals: 'Refused calls',
+  refusals: 'Refused requests',
 };
 
 /** The identities that somebody asks for: by what they are known by, or a part of their names. */
@@ -26,7 +26,7 @@ export const normalJson = ({ id, name, kind, days, usual, limits }: Normal): Rec
 
 /** What is normal for all, the busiest first: what each comes to in ten minutes on most days, and the highest that is normal. */
 export function overviewLines(all: readonly Normal[]): string[] {
-  if (all.length === 0) return ['Nothing is learnt yet: that takes a day for each identity, and two weeks in all.'];
+  if (all.length === 0) return ['No baseline yet: each identity needs one day of logs, and the full baseline needs two weeks.'];
   const people = [...byId(all).values()];
   const busiest = people.toSorted((one, other) => sumOf(other) - sumOf(one)).slice(0, MOST);
   const rows = busiest.map((normals) => [
@@ -35,10 +35,10 @@ export function overviewLines(all: readonly Normal[]): string[] {
   ]);
   const rest = people.length - busiest.length;
   return [
-    'In ten minutes: on most days / at most, before there is an alert',
+    'Requests per ten minutes: typical peak / alert threshold',
     '',
     ...tableLines(rows, ['who', ...KINDS]),
-    ...(rest > 0 ? ['', `and ${counted(rest, 'other', 'others')}: quorate watch --explain WHO shows them`] : []),
+    ...(rest > 0 ? ['', `and ${counted(rest, 'other', 'others')}: run quorate watch --explain NAME to see one`] : []),
   ];
 }
 
@@ -55,8 +55,8 @@ export function weekLines(normals: readonly Normal[]): string[] {
 function kindLines({ kind, days, usual, limits }: Normal): string[] {
   const [lowest, highest] = [Math.min(...limits), Math.max(...limits)];
   const isFlat = lowest > 0.8 * highest;
-  const above = isFlat ? `an alert above ${highest}` : 'an alert above';
-  const seen = `  seen on ${counted(days, 'day', 'days')}; in ten minutes ${usual} on most days, ${above}`;
+  const above = isFlat ? `alerts above ${highest}` : 'alerts above';
+  const seen = `  seen on ${counted(days, 'day', 'days')}; typical peak ${usual} per ten minutes, ${above}`;
   if (isFlat) return [TITLES[kind], seen];
   const hours = Array.from({ length: 8 }, (_, index) => (index * 3).toString().padEnd(6)).join('');
   const week = DAYS.map((day, index) => {

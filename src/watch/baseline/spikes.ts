@@ -10,31 +10,31 @@ const RULE = 'spike';
 /** One that stands out for longer is the same alert. */
 const QUIET = 3600;
 
-const ASK = 'Ask who does this. If nobody answers, revoke its tokens, and change its login';
+const ASK = 'Contact the owner of this identity. If the activity is unexplained, revoke its tokens, and rotate its credentials';
 const TEXTS: Readonly<Record<Kind, Pick<Finding, 'severity' | 'why' | 'next'> & { readonly counted: string }>> = {
   secrets: {
     severity: 'critical',
     counted: 'secrets read for the first time',
-    why: 'Whoever has stolen a login reads all that it may, fast.',
-    next: `${ASK} and every secret that it read: the log has their paths.`,
+    why: 'An attacker with a stolen token typically reads every accessible secret quickly.',
+    next: `${ASK} and every secret that it read: the audit log has their paths.`,
   },
   credentials: {
     severity: 'critical',
-    counted: 'credentials made',
-    why: 'Credentials that somebody keeps work until their leases end, whatever becomes of the login that made them.',
+    counted: 'credentials issued',
+    why: 'Issued credentials may be in use elsewhere, and stay valid until their leases expire or are revoked.',
     next: `${ASK}. Revoke its leases too.`,
   },
   logins: {
     severity: 'warning',
     counted: 'logins',
-    why: 'A login that is used far more often than usual may be in other hands, or belong to a job that crashes and starts again.',
+    why: 'Unusually frequent logins can mean stolen credentials, or a job in a crash loop.',
     next: `${ASK}.`,
   },
   refusals: {
     severity: 'warning',
-    counted: 'refused calls',
-    why: 'Somebody tries what they may not do, or a policy was changed that they need.',
-    next: 'Look in the log at which paths were refused. If these are not what a job needs, revoke its logins.',
+    counted: 'refused requests',
+    why: 'A client is probing paths that it has no access to, or a policy that it needs was changed.',
+    next: 'Check the audit log for the refused paths. If the job does not need them, revoke its tokens and credentials.',
   },
 };
 
@@ -107,28 +107,44 @@ function secretOf({ request }: AuditEntry): string {
 function findingOf(spike: Spike, { request }: AuditEntry, at: number): Finding {
   const { kind, id, name, count, limit, usual, among } = spike;
   const { counted, ...texts } = TEXTS[kind];
-  const before = usual === undefined ? 'It is new here' : `On most days it comes to ${usual}`;
-  const others = among === undefined ? '' : `, as ${among.size - 1} others do at the same time`;
+  const before = usual === undefined ? 'This identity is new' : `Its typical daily peak is ${usual}`;
+  const others = among === undefined ? '' : `, with spikes by ${among.size - 1} others at the same time`;
   return {
     rule: RULE,
     ...texts,
     subject: `${kind} ${among?.first ?? id}`,
     who: name,
     ...defined({ from: request.remote_address }),
-    what: `${count} ${counted} within ten minutes${others}: up to ${limit} are normal. ${before}`,
+    what: `${count} ${counted} within ten minutes${others}: the alert threshold is ${limit}. ${before}`,
+    releasedWhat: formatReleasedText(spike),
     at,
     quiet: QUIET,
     labels: { kind },
   };
 }
 
+const RELEASED_NOUNS: Readonly<Record<Kind, string>> = {
+  secrets: 'secrets read for the first time',
+  credentials: 'credentials made',
+  logins: 'logins',
+  refusals: 'refused calls',
+};
+
+/** Formats a spike's `releasedWhat`, which must never change. */
+function formatReleasedText({ kind, count, limit, usual, among }: Spike): string {
+  const before = usual === undefined ? 'It is new here' : `On most days it comes to ${usual}`;
+  const others = among === undefined ? '' : `, as ${among.size - 1} others do at the same time`;
+  return `${count} ${RELEASED_NOUNS[kind]} within ten minutes${others}: up to ${limit} are normal. ${before}`;
+}
+
 const newStart = (at: number): Finding => ({
   rule: RULE,
   severity: 'warning',
   subject: 'state',
-  what: 'what was learnt of normal use is damaged, and is learnt anew',
+  what: 'the saved baseline is corrupt and will be rebuilt',
+  releasedWhat: 'what was learnt of normal use is damaged, and is learnt anew',
   at,
-  why: 'Until it is learnt, in about two weeks, only gross misuse is noticed.',
-  next: 'Restore the state file from a backup if there is one. If nobody has changed it, check the disk.',
+  why: 'Until the baseline is rebuilt, in about two weeks, only very large spikes are detected.',
+  next: 'Restore the state file from a backup if there is one. If the file was not edited, check the disk.',
   quiet: QUIET,
 });

@@ -59,12 +59,12 @@ export async function linkAlertmanager(
         if (alerts.length > 0) await post(alerts);
         told = now;
         over.splice(0, ended.length);
-        if (!isWell) output.say(`${address} takes alerts again`);
+        if (!isWell) output.say(`Alertmanager at ${address} is accepting alerts again`);
         isWell = true;
       } catch (error) {
         isDue = true;
         // Said once: it is tried again and again.
-        if (isWell) output.warn(`alerts do not reach ${address}: ${(error as Error).message}`);
+        if (isWell) output.warn(`cannot send alerts to ${address}: ${(error as Error).message}`);
         isWell = false;
       }
     },
@@ -93,9 +93,9 @@ function send(url: URL, options: object, body: string): Promise<void> {
       reply.resume();
       const { statusCode = 0 } = reply;
       if (statusCode >= 200 && statusCode < 300) resolve();
-      else reject(new Error(`it answered ${statusCode}`));
+      else reject(new Error(`it responded with status ${statusCode}`));
     });
-    sent.on('timeout', () => sent.destroy(new Error('it did not answer in time')));
+    sent.on('timeout', () => sent.destroy(new Error('it did not respond in time')));
     // The code alone: messages of TLS errors can hold what the other side sent.
     sent.on('error', (error: NodeJS.ErrnoException) => {
       reject(new Error(error.code ?? error.message));

@@ -18,13 +18,13 @@ export async function announceSetup(
   const config = await context.config();
   if (config === undefined || paths.length === 0) return;
   const warn = (why: string): void => {
-    context.output.warn(`quorate watch will tell of these changes: ${why}`);
+    context.output.warn(`quorate watch will alert on these changes: ${why}`);
   };
   try {
     const missing = await recordSetup(config.records, session, { command, paths: [...paths] });
     // Who follows no log here needs no advice on it.
     if (missing === 'denied' && config.watch.logs.length > 0) {
-      warn('this login may not use sys/audit and sys/audit-hash/*');
+      warn('the token has no access to sys/audit and sys/audit-hash/*');
     }
   } catch (error) {
     assertFault(error);

@@ -14,8 +14,8 @@ export async function explain(
   const normals = await learntIn(stateFile, falseAlarms);
   const found = who.length === 0 ? normals : matching(normals, who);
   if (who.length > 0 && found.length === 0) {
-    throw new QuorateError('usage', `nothing is learnt of ${who.join(' ')}`, {
-      hint: 'It takes a day. quorate watch --explain lists the busiest; name a role, a user or an entity id.',
+    throw new QuorateError('usage', `there is no baseline for ${who.join(' ')}`, {
+      hint: 'A baseline needs one day of logs. Specify a role, user or entity ID; quorate watch --explain lists the busiest.',
     });
   }
   output.result({ normal: found.map(normalJson) }, () =>
@@ -28,15 +28,15 @@ export async function explain(
 async function learntIn(stateFile: string, falseAlarms: number): Promise<readonly Normal[]> {
   const state = await readState(stateFile);
   if (state === undefined) {
-    throw new QuorateError('file-missing', `there is no ${stateFile}`, {
-      hint: 'quorate watch writes it while it follows a log. Name that of a service with --state FILE.',
+    throw new QuorateError('file-missing', `the state file ${stateFile} does not exist`, {
+      hint: "quorate watch creates it while following a log. To read a service's state file, pass --state FILE.",
     });
   }
   const baseline = new Baseline(falseAlarms);
   const saved = state.rules['spike'];
   if (saved !== undefined && !baseline.restore(saved)) {
-    throw new QuorateError('file-invalid', `what ${stateFile} has learnt is damaged`, {
-      hint: 'A running quorate watch learns it anew.',
+    throw new QuorateError('file-invalid', `the baseline in ${stateFile} is corrupt`, {
+      hint: 'Run quorate watch to rebuild it.',
     });
   }
   return baseline.normal();

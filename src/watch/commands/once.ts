@@ -62,14 +62,14 @@ export async function watchOnce(
   const alerts = [...over, ...watcher.open].toSorted((a, b) => a.first - b.first);
   refuseNoLog(alerts, logs);
   show(context, alerts, logs, manual);
-  if (judged === 0) context.output.warn(`nothing was judged: there is no entry${sinceText(from)}. ${IS_IT_ON}`);
+  if (judged === 0) context.output.warn(`nothing was evaluated: there is no audit entry${sinceText(from)}. ${IS_IT_ON}`);
   const gaps = logs.flatMap(describeGaps);
   if (gaps.length > 0) warn(`${gaps.join('. ')}. ${UNREADABLE_LOG_HINT}`);
   return alerts.length > 0 || judged === 0 || gaps.length > 0 ? EXIT.unverified : EXIT.done;
 }
 
 /** A server that is in use always writes. */
-const IS_IT_ON = 'Is this the log that the server writes, and is its audit device on?';
+const IS_IT_ON = 'Check that the server writes to this log, and that its audit device is enabled.';
 
 const sinceText = (from: number | undefined): string =>
   from === undefined ? '' : ` since ${new Date(from).toISOString().slice(0, 19)}Z`;
@@ -79,7 +79,7 @@ function parseSince(text: string, now: number): number {
   const seconds = parseDuration(text);
   const at =
     seconds === undefined ? Date.parse(/^\d{4}-\d\d-\d\d(?:T|$)/.test(text) ? text : '') : now - seconds * 1000;
-  if (Number.isNaN(at)) throw new QuorateError('usage', '--since wants a time such as 24h, or 2026-12-24T08:00:00Z');
+  if (Number.isNaN(at)) throw new QuorateError('usage', '--since must be a duration or a time, such as 24h or 2026-12-24T08:00:00Z');
   return at;
 }
 
@@ -88,7 +88,7 @@ function refuseNoLog(alerts: readonly Alert[], logs: readonly LogSummary[]): voi
   const truncated = logs.find(({ isTruncated = false }) => isTruncated);
   if (truncated !== undefined) {
     throw new QuorateError('file-invalid', `${truncated.name} cannot be decompressed: it is corrupt or truncated`, {
-      hint: 'Use another copy, or decompress the readable part into a file and name that.',
+      hint: 'Use another copy, or decompress the readable part into a file and pass that file.',
     });
   }
   const isAlone = alerts.length === 0 && logs.every(({ isOfServer }) => isOfServer);
@@ -96,8 +96,8 @@ function refuseNoLog(alerts: readonly Alert[], logs: readonly LogSummary[]): voi
     ({ lines, evaluated, isOfServer }) => isAlone || (lines > 0 && evaluated === 0 && !isOfServer),
   );
   if (strange === undefined) return;
-  throw new QuorateError('file-invalid', `${strange.name} has no audit entry that can be read`, {
-    hint: `Name the file_path of the audit device; the server's own log is not enough. ${UNREADABLE_LOG_HINT}`,
+  throw new QuorateError('file-invalid', `${strange.name} contains no readable audit entry`, {
+    hint: `Pass the audit device's file_path; the server log is not enough. ${UNREADABLE_LOG_HINT}`,
   });
 }
 

@@ -17,38 +17,38 @@ export async function watchUnit(
   quorate: string,
   words: readonly string[],
 ): Promise<readonly string[]> {
-  if (!/^[a-z_][a-z0-9_-]{0,31}$/.test(user)) throw new QuorateError('usage', '--watch wants the name of a user');
+  if (!/^[a-z_][a-z0-9_-]{0,31}$/.test(user)) throw new QuorateError('usage', '--watch must be a valid user name');
   const config = await context.config();
   if (words.length === 0 && (config?.watch.logs ?? []).length === 0) {
-    throw new QuorateError('usage', 'no log is named', {
-      hint: 'Name the files of the audit devices after --, or list them in quorate.yaml under watch: logs.',
+    throw new QuorateError('usage', 'no audit log was specified', {
+      hint: 'Pass the audit log files after --, or list them in quorate.yaml under watch: logs.',
     });
   }
   const given = [...(config === undefined ? [] : ['--config', config.file]), ...words];
   const login = Object.values(config?.watch.auth ?? {}).filter((one) => one !== undefined);
   for (const path of [...given, ...login].filter((word) => HIDDEN.test(word))) {
-    context.output.warn(`the unit cannot read ${path}: bring it to a place such as /etc/quorate, and name that`);
+    context.output.warn(`the systemd unit cannot read ${path}: move it to a folder such as /etc/quorate, and use the new path`);
   }
   if (login.length === 0 && !words.some((word) => /^--login(?:=|$)/.test(word))) {
-    context.output.say('It will not watch for API keys that expire: that takes a login, watch: auth in quorate.yaml');
+    context.output.say('The service will not check API key expiry: to enable that, set watch: auth in quorate.yaml');
   }
   return [
     '[Unit]',
-    'Description=Who touches the keys outside a ceremony (quorate watch)',
+    'Description=Audit log monitoring and alerts (quorate watch)',
     'Wants=network-online.target',
     'After=network-online.target',
     '',
     '[Service]',
     'Type=exec',
     `ExecStart=${[quorate, 'watch', '--format', 'json', ...given].map((word) => quoted(word)).join(' ')}`,
-    '# Whoever may read the logs, quorate.yaml, its records, and the files of the login in watch: auth.',
+    '# This user must be able to read the logs, quorate.yaml, the records, and the files in watch: auth.',
     `User=${user}`,
-    '# Its place in the logs, and what it has learnt.',
+    '# Stores the read positions in the logs, and the baseline.',
     'StateDirectory=quorate-watch',
     'StateDirectoryMode=0700',
     'Restart=always',
     'RestartSec=5',
-    '# Watching must not take from the server beside it.',
+    '# Leaves CPU and memory for the server on the same machine.',
     'Nice=10',
     'MemoryMax=1G',
     '',

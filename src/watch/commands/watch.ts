@@ -38,25 +38,25 @@ export const command = defineCommand({
       variadic: true,
       optional: true,
       description:
-        'audit logs, also as a container runtime or syslog stores them; - for standard input (default: those of quorate.yaml)',
+        'audit logs, also in container runtime or syslog format; - for standard input (default: the logs in quorate.yaml)',
     },
   ],
   options: {
-    once: { description: 'judge the logs as they are, and end' },
-    since: { value: 'TIME', description: 'with --once: from this time on: 24h, 7d, 2026-12-24, 2026-12-24T08:00:00Z' },
-    state: { value: 'FILE', description: 'where it keeps its place (default: watch.json in the state folder)' },
-    explain: { description: 'show what is normal for whom, and end: for all, or for those named in place of files' },
-    metrics: { value: 'ADDRESS', description: 'answer Prometheus there, such as 127.0.0.1:9105 (default: nowhere)' },
+    once: { description: 'evaluate the existing log entries and exit' },
+    since: { value: 'TIME', description: 'with --once: start at this time: 24h, 7d, 2026-12-24, 2026-12-24T08:00:00Z' },
+    state: { value: 'FILE', description: 'the state file (default: watch.json in the state folder)' },
+    explain: { description: 'show the baseline of all identities, or of those given as arguments, and exit' },
+    metrics: { value: 'ADDRESS', description: 'serve Prometheus metrics here, such as 127.0.0.1:9105 (default: off)' },
     ...clusterOptions,
-    login: { ...loginOption.login, description: `for API keys that expire: ${loginOption.login.description}` },
+    login: { ...loginOption.login, description: `to check API key expiry: ${loginOption.login.description}` },
   },
   examples: [
-    { command: 'quorate watch /var/log/openbao/audit.log', text: 'follow a log, and print each alert when it comes' },
+    { command: 'quorate watch /var/log/openbao/audit.log', text: 'follow a log, and print each alert as it is raised' },
     {
       command: 'quorate watch --once /var/log/openbao/audit.log*',
-      text: 'after the fact, with rotated logs; exit 5 when something was found',
+      text: 'check existing and rotated logs; exits 5 if there is an alert',
     },
-    { command: 'quorate watch --once --since 24h --format json -', text: 'for scripts, from standard input' },
+    { command: 'quorate watch --once --since 24h --format json -', text: 'read standard input, and print JSON' },
     { command: 'quorate watch -', text: 'follow a pipe, as from kubectl logs -f or journalctl -f' },
   ],
   async run(context, values, given) {
@@ -82,8 +82,8 @@ export const command = defineCommand({
     }
     const files = given.length > 0 ? given : settings.logs;
     if (files.length === 0) {
-      throw new QuorateError('usage', 'no log is named', {
-        hint: 'Name the files of the audit devices, or list them in quorate.yaml under watch: logs.',
+      throw new QuorateError('usage', 'no audit log was specified', {
+        hint: 'Pass the audit log files, or list them in quorate.yaml under watch: logs.',
       });
     }
     const { manual } = settings;
@@ -108,13 +108,13 @@ export const command = defineCommand({
     });
     const watched = [...logs.map(({ log }) => log), ...peers.map(({ name }) => name)];
     output.say(`Watching ${watched.join(', ')}`);
-    if (keys === undefined) output.say('Not watching for API keys that expire: that takes a login, watch: auth');
+    if (keys === undefined) output.say('Not checking API key expiry: to enable that, set watch: auth in quorate.yaml');
     const sayUnwatched = (name: string): void => {
-      output.warn(`the log of ${name} is not among these: what it answers itself is not watched here`);
+      output.warn(`the audit log of ${name} is not among the watched logs: requests that it serves are not monitored`);
     };
     const canary = peers.length === 0 ? undefined : new Canary(peers, signal, sayUnwatched);
     const rekeys = new Rekeys(signal, (name) => {
-      output.warn(`${name} does not say whether its key shares are rotated: name its own log too, which has it`);
+      output.warn(`cannot poll ${name} for rekey operations: also pass its server log, which records them`);
     });
     const metrics = new Metrics(judges.rules.spike, Date.now, keys);
     const served =
@@ -123,7 +123,7 @@ export const command = defineCommand({
     const ceremonies = records === undefined ? undefined : await openCeremonies(records, warn);
     const underWay = ceremonies === undefined ? undefined : new CeremoniesUnderWay(ceremonies);
     const busy = (): QuorateError =>
-      new QuorateError('usage', `another quorate watch uses ${stateFile}`, { hint: 'Give each its own --state FILE.' });
+      new QuorateError('usage', `another quorate watch process is using ${stateFile}`, { hint: 'Give each process a separate --state FILE.' });
     const end = await exclusively(`${stateFile}.lock`, { patience: 5000, busy }, () =>
       follow({
         ...judges,

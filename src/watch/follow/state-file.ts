@@ -31,8 +31,8 @@ export async function readState(file: string): Promise<State | undefined> {
   }
   const read = v.safeParse(schema, stored);
   if (read.success) return read.output;
-  throw new QuorateError('file-invalid', `${file} is not the state of quorate watch, or is damaged`, {
-    hint: 'Move it away to begin anew at the end of the logs. Look through what came before with quorate watch --once.',
+  throw new QuorateError('file-invalid', `${file} is corrupt, or is not a quorate watch state file`, {
+    hint: 'Move the file away to restart at the end of the logs. Check the earlier entries with quorate watch --once.',
   });
 }
 

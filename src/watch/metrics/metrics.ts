@@ -73,7 +73,7 @@ export class Metrics implements Rule {
       {
         name: 'quorate_watch_alerts_open',
         type: 'gauge',
-        help: 'Alerts that are not over, by severity.',
+        help: 'Open alerts, by severity.',
         samples: SEVERITIES.map((severity) => ({
           labels: { severity },
           value: this.#open.filter(({ finding }) => finding.severity === severity).length,
@@ -82,31 +82,31 @@ export class Metrics implements Rule {
       {
         name: 'quorate_watch_entries_total',
         type: 'counter',
-        help: 'Calls to the servers that were judged since the start.',
+        help: 'Audit entries evaluated since the start.',
         samples: [{ value: this.#entries }],
       },
       {
         name: 'quorate_watch_last_entry_timestamp_seconds',
         type: 'gauge',
-        help: 'Time of the newest entry, in seconds since 1970; before the first one, that of the start.',
+        help: 'Unix time of the newest audit entry, or of the start if there is none yet.',
         samples: [{ value: (this.#last ?? this.#start) / 1000 }],
       },
       {
         name: 'quorate_watch_lag_seconds',
         type: 'gauge',
-        help: 'How long after its time the last entry was judged.',
+        help: 'Delay between the timestamp of the last audit entry and its evaluation.',
         samples: [{ value: this.#lag / 1000 }],
       },
       {
         name: 'quorate_watch_normal_limit',
         type: 'gauge',
-        help: 'How many calls in ten minutes are normal at most in the busiest hour, by kind, for this share of identities.',
+        help: 'Spike alert threshold in requests per ten minutes at the busiest hour, by kind and quantile of identities.',
         samples: this.#normalLimits(),
       },
       {
         name: 'quorate_watch_next_key_expiry_timestamp_seconds',
         type: 'gauge',
-        help: 'When the next API key expires, in seconds since 1970.',
+        help: 'Unix time at which the next API key expires.',
         samples: this.#keys.next === undefined ? [] : [{ value: this.#keys.next / 1000 }],
       },
     ];

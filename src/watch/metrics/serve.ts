@@ -11,7 +11,7 @@ interface Endpoint {
 export function parseEndpoint(text: string): Endpoint {
   const [, v6, host = v6, port = ''] = /^(?:\[([0-9a-fA-F:]+)\]|([\w.-]+)):(\d{1,5})$/.exec(text) ?? [];
   if (host === undefined || Number(port) > 65_535 || (v6 !== undefined && !isIPv6(v6))) {
-    throw new QuorateError('usage', '--metrics wants an address of this machine and a port, such as 127.0.0.1:9105');
+    throw new QuorateError('usage', '--metrics must be a local address and port, such as 127.0.0.1:9105');
   }
   return { host, port: Number(port) };
 }
@@ -32,7 +32,7 @@ export async function serveMetrics({ host, port }: Endpoint, text: () => string)
     server.once('error', (error: NodeJS.ErrnoException) => {
       reject(
         new QuorateError('usage', `--metrics cannot listen on ${host}:${port}: ${error.code ?? ''}`, {
-          hint: 'Name an address of this machine, and a port that no other program has.',
+          hint: 'Specify a local address and a free port.',
         }),
       );
     });

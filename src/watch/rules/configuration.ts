@@ -8,8 +8,8 @@ import { classify } from './classify.ts';
 const ADVICE: Advice = {
   rule: 'configuration',
   severity: 'warning',
-  why: 'Policies, auth methods, roles, keys and plugins decide who has which access. An attacker who changes them can gain any access.',
-  next: 'Ask who made the change, and compare the server with the reviewed files.',
+  why: 'Policies, auth methods, roles, keys and plugins control access. An attacker who changes them can gain any access.',
+  next: 'Find out who made the change, and compare the server with the reviewed files.',
   quiet: 3600,
 };
 

@@ -5,8 +5,8 @@ import { hasNodePolicy, type SharePaths } from './share-paths.ts';
 const ADVICE: Advice = {
   rule: 'foreign-share',
   severity: 'critical',
-  why: 'The key share of an MPC node is for that node alone. Whoever collects enough of them can sign for the wallet.',
-  next: 'Block the login. If the share was given out, refresh the shares of the wallet: quorate shares refresh.',
+  why: 'Only an MPC node itself should access its key share. An attacker with a threshold of shares can sign for the wallet.',
+  next: "Block this identity. If the share was returned, refresh the wallet's shares: quorate shares refresh.",
   quiet: 3600,
 };
 

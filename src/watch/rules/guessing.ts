@@ -6,8 +6,8 @@ import { type Advice, findingOf, loginPath, type Rule } from '../rule.ts';
 const ADVICE: Advice = {
   rule: 'guessing',
   severity: 'warning',
-  why: 'So many refused logins are no typing errors: somebody tries passwords or secret ids, or a job has an old one.',
-  next: 'Look at who has the address. Block it, or give the job a new secret id.',
+  why: 'This many failed logins indicate a brute-force attack on passwords or secret IDs, or a job with outdated credentials.',
+  next: 'Identify the client at this address. Block it, or give the job a new secret ID.',
   quiet: 3600,
 };
 

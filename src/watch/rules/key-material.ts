@@ -7,7 +7,7 @@ const ADVICE: Advice = {
   rule: 'key-material',
   severity: 'critical',
   why: 'An exported key or a signed CA certificate works without the server. Data that a deleted key encrypted cannot be read.',
-  next: 'Ask who did this. If it was not planned, rotate an exported key, revoke a signed CA certificate, or restore a deleted key from a snapshot.',
+  next: 'Find out who did this. If it was not planned, rotate an exported key, revoke a signed CA certificate, or restore a deleted key from a snapshot.',
   quiet: 3600,
 };
 

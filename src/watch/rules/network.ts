@@ -7,8 +7,8 @@ import { type Advice, findingOf, type Rule } from '../rule.ts';
 const ADVICE: Advice = {
   rule: 'new-network',
   severity: 'warning',
-  why: 'A stolen password or secret id is used from elsewhere. So is a good one after a move, or from a new machine.',
-  next: 'Ask whoever it is whether they logged in from there. If not, revoke their tokens, and give them a new login.',
+  why: 'A login from a new network can mean a stolen password or secret ID, or a client that has moved.',
+  next: "Confirm the login with the identity's owner. If it was not theirs, revoke the tokens and issue new credentials.",
   quiet: 3600,
 };
 
@@ -33,8 +33,9 @@ export function newNetwork(): Rule {
       if (networks.includes(network) || networks.length === MOST_NETWORKS) return;
       networks.push(network);
       if (networks.length === 1) return;
-      const what = `a login from ${network}, where it never came from`;
-      report(findingOf(ADVICE, entry, at, { subject: `${who} ${network}`, what }));
+      const what = `first login of this identity from the network ${network}`;
+      const releasedWhat = `a login from ${network}, where it never came from`;
+      report(findingOf(ADVICE, entry, at, { subject: `${who} ${network}`, what, releasedWhat }));
     },
     ...known.memory,
   };

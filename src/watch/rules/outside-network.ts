@@ -9,7 +9,7 @@ const ADVICE: Advice = {
   rule: 'outside-network',
   severity: 'critical',
   why: 'A valid credential was refused at an address outside its bound CIDRs. It may have been stolen, or its holder has moved.',
-  next: 'Find out who has the address. If it is not the holder, revoke the credential.',
+  next: "Identify the client at this address. If it is not the credential's holder, revoke the credential.",
   quiet: 3600,
 };
 

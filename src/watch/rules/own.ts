@@ -30,7 +30,7 @@ export function ownRule(
       if (mount === undefined || !pattern.test(`${mount}${secret}`)) return;
       hasWarned = true;
       warn(
-        `the rule ${name} misses the secrets that it names: in a KV engine of version 2 their paths start with ${mount}data/`,
+        `the rule ${name} does not match the intended secrets: in a KV version 2 engine their paths start with ${mount}data/`,
       );
     },
   };

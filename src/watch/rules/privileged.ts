@@ -8,7 +8,7 @@ const ADVICE: Advice = {
   rule: 'privileged-path',
   severity: 'critical',
   why: "These requests bypass policies or revocation: they read or copy the storage, revoke other clients' credentials, or create a token that outlives its creator's.",
-  next: 'Ask who made the request. For a backup, add an exception. Otherwise revoke the token, and treat the secrets that it reached as compromised.',
+  next: 'Find out who made the request. For a backup, add an exception. Otherwise revoke the token, and treat the secrets that it could access as compromised.',
   quiet: 3600,
 };
 

@@ -6,8 +6,8 @@ import { type Advice, alike, findingOf, isWrite, type Rule } from '../rule.ts';
 const ADVICE: Advice = {
   rule: 'quorum-operation',
   severity: 'critical',
-  why: 'Whoever holds enough key shares, or stops the servers, does this. It belongs into a ceremony, with a record.',
-  next: 'Ask who did this. If the operation takes shares and the custodians gave none, cancel it, and rotate the shares.',
+  why: 'A key operation or seal happened outside a recorded ceremony.',
+  next: 'Find out who did this. If the operation requires shares and the custodians submitted none, cancel it, and rotate the shares.',
   quiet: 3600,
 };
 

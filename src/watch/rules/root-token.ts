@@ -3,8 +3,8 @@ import { type Advice, findingOf, fullPath, type Rule } from '../rule.ts';
 const ADVICE: Advice = {
   rule: 'root-token',
   severity: 'critical',
-  why: 'A root token may do everything, has no end, and no policy limits it. Outside a ceremony nobody should have one.',
-  next: 'Ask who works with it. If nobody answers, revoke it by its accessor, and look through all that it did.',
+  why: 'A root token has unlimited access and may never expire. It should not exist outside a ceremony.',
+  next: 'Find out who is using the token. If the use is unexplained, revoke it by its accessor, and review all its requests.',
   quiet: 3600,
 };
 

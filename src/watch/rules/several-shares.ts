@@ -7,8 +7,8 @@ import type { SharePaths } from './share-paths.ts';
 const ADVICE: Advice = {
   rule: 'several-shares',
   severity: 'critical',
-  why: 'A wallet is safe as long as nobody has a threshold of its key shares. This login asks for those of several nodes.',
-  next: 'Block the login, and run quorate separation prove. Then refresh the shares: quorate shares refresh.',
+  why: "One identity requested the key shares of several MPC nodes. With a threshold of shares, it could sign for the wallet.",
+  next: 'Block this identity, and run quorate separation prove. Then refresh the shares: quorate shares refresh.',
   quiet: 3600,
 };
 

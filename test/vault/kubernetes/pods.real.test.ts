@@ -135,7 +135,7 @@ describe(`three ${SERVER} pods with TLS`, () => {
   });
 
   it.each([
-    ['an untrusted CA', {}, false, /Name its authority/],
+    ['an untrusted CA', {}, false, /Specify its CA/],
     ['another name', { 'server-name': 'other.example' }, true, /server-name under kubernetes/],
     ['plaintext', { 'accept-plaintext': true }, false, /Remove accept-plaintext/],
   ])('refuses %s', async (_, pods, hasCa, hint) => {

@@ -175,7 +175,7 @@ describe('a held login', () => {
     // Streams go out once, so that the token is looked at before; this one may not take a snapshot.
     await expect(session.download('sys/storage/raft/snapshot', () => Promise.resolve())).rejects.toMatchObject({
       code: 'denied',
-      message: expect.not.stringContaining('does not know the token') as string,
+      message: expect.not.stringContaining('the token is not valid') as string,
     });
     expect(asked).toBe(3);
     expect(await held.end([peer])).toEqual([]);

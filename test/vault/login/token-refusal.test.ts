@@ -10,7 +10,7 @@ const MINUTE = 60_000;
 describe('a token that is refused for the time', () => {
   it('has expired when it has by this clock too', () => {
     const error = timeRefusal({ ...seen, claims: { expires: NOW - MINUTE, begins: NOW - 10 * MINUTE } });
-    expect([error.code, error.message]).toEqual(['login-expired', 'the token for auth/jwt expired 60 s ago']);
+    expect([error.code, error.message]).toEqual(['login-expired', 'the JWT for auth/jwt expired 60 s ago']);
     expect(timeRefusal({ ...seen, claims: undefined }).code).toBe('login-expired');
   });
 
@@ -22,7 +22,7 @@ describe('a token that is refused for the time', () => {
     const early = timeRefusal({ ...seen, early: true, claims, skew: -5 * MINUTE });
     expect([early.code, early.hint?.includes('300 s behind')]).toEqual(['login-clock', true]);
     const issuer = timeRefusal({ ...seen, early: true, claims: { expires: undefined, begins: NOW + 2 * MINUTE } });
-    expect(issuer.hint).toContain('whoever issued it is ahead');
+    expect(issuer.hint).toContain("the issuer's clock is ahead");
   });
 });
 

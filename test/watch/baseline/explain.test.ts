@@ -14,15 +14,15 @@ const all: Normal[] = [
 describe('what is normal, for people', () => {
   it('is a table, the busiest first, that no name can break', () => {
     expect(overviewLines(all)).toEqual([
-      'In ten minutes: on most days / at most, before there is an alert',
+      'Requests per ten minutes: typical peak / alert threshold',
       '',
       'who                              secrets   credentials   logins   refusals',
       'approle (ci-deploy)              1 / 10    -             9 / 40   -',
       'userpass-eve\\u001b[2Jxxxxxxxx…   -         -             3 / 40   -',
     ]);
-    expect(overviewLines([])).toEqual([expect.stringContaining('Nothing is learnt yet')]);
+    expect(overviewLines([])).toEqual([expect.stringContaining('No baseline yet')]);
     const many = Array.from({ length: 30 }, (_, index) => ({ ...deploy, id: `e-${index}` }));
-    expect(overviewLines(many).at(-1)).toBe('and 10 others: quorate watch --explain WHO shows them');
+    expect(overviewLines(many).at(-1)).toBe('and 10 others: run quorate watch --explain NAME to see one');
   });
 
   it('is a week for one of them, in 80 columns', () => {
@@ -34,7 +34,7 @@ describe('what is normal, for people', () => {
       'approle (ci-deploy)',
       '',
       'Logins',
-      '  seen on 42 days; in ten minutes 9 on most days, an alert above',
+      '  seen on 42 days; typical peak 9 per ten minutes, alerts above',
       '  UTC  0     3     6     9     12    15    18    21',
       ...['Mon', 'Tue', 'Wed', 'Thu', 'Fri'].map(
         (day) => `  ${day}  ${'▁'.repeat(16)}${'█'.repeat(16)}${'▁'.repeat(16)}`,
@@ -43,7 +43,7 @@ describe('what is normal, for people', () => {
       '       ▁ 12   █ 40',
       '',
       'Secrets read for the first time',
-      '  seen on 42 days; in ten minutes 1 on most days, an alert above 10',
+      '  seen on 42 days; typical peak 1 per ten minutes, alerts above 10',
     ]);
   });
 

@@ -62,7 +62,7 @@ describe('spikes', () => {
       severity: 'critical',
       subject: 'secrets root',
       who: 'root',
-      what: '202 secrets read for the first time within ten minutes: up to 200 are normal. It is new here',
+      what: '202 secrets read for the first time within ten minutes: the alert threshold is 200. This identity is new',
       labels: { kind: 'secrets' },
     });
   });

@@ -59,7 +59,7 @@ watch:
     const request = { id: '1', operation: 'read', path: 'kv/a', remote_address: '10.0.0.1' };
     const auth = { display_name: 'root', policies: ['root'], accessor: 'a' };
     appendFileSync(log, `${JSON.stringify({ time: new Date().toISOString(), type: 'response', auth, request })}\n`);
-    await waitUntil('it says that nobody is there', () => said.includes('alerts do not reach'));
+    await waitUntil('it says that nobody is there', () => said.includes('cannot send alerts to'));
     writeFileSync(join(folder, 'am.yml'), 'route: { receiver: none }\nreceivers: [{ name: none }]\n');
     const args = ['--config.file=am.yml', '--storage.path=data', '--cluster.listen-address='];
     children.push(
@@ -74,7 +74,7 @@ watch:
       annotations: { who: 'root', from: '10.0.0.1', runbook_url: 'https://wiki.example/watch#root-token' },
       status: { state: 'active' },
     });
-    await waitUntil('it says that somebody is there', () => said.includes('takes alerts again'));
+    await waitUntil('it says that somebody is there', () => said.includes('accepting alerts again'));
     watch.child.kill('SIGTERM');
     expect((await watch.ended).status).toBe(0);
   });

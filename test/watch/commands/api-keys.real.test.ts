@@ -72,7 +72,7 @@ describe(`API keys that expire, on ${SERVER}`, () => {
       watch.child.kill('SIGTERM');
       const ended = await watch.ended;
       expect([ended.status, ended.stdout]).toEqual([0, '']);
-      expect(ended.stderr).not.toContain('Not watching');
+      expect(ended.stderr).not.toContain('Not checking API key expiry');
 
       const secretId = await readFile(join(folder, 'watch.key'), 'utf8');
       const login = await asRoot('POST', 'auth/approle/login', { role_id: roleId, secret_id: secretId });
@@ -113,7 +113,7 @@ describe(`API keys that expire, on ${SERVER}`, () => {
       await waitUntil('it tells', () => told.length > 0);
       expect(told[0]).toMatchObject({
         rule: 'expiring-key',
-        what: expect.stringContaining('no API key is seen') as string,
+        what: expect.stringContaining('cannot list the API keys') as string,
       });
       watch.child.kill('SIGTERM');
       expect((await watch.ended).status).toBe(0);

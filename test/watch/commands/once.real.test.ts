@@ -149,10 +149,10 @@ describe('quorate watch --once', () => {
     await writeFile(join(cwd, 'audit.log'), entry('2026-12-24T08:00:00Z', { path: 'kv/\u001b[2Jx' }));
     const { stdout } = await quorate(['watch', '--once', 'audit.log'], { cwd });
     expect(stdout).toMatchInlineSnapshot(`
-      "CRITICAL  root-token: A root token may do everything, has no end, and no policy
-                limits it. Outside a ceremony nobody should have one.
-                -> Ask who works with it. If nobody answers, revoke it by its
-                   accessor, and look through all that it did.
+      "CRITICAL  root-token: A root token has unlimited access and may never expire. It
+                should not exist outside a ceremony.
+                -> Find out who is using the token. If the use is unexplained, revoke
+                   it by its accessor, and review all its requests.
       2026-12-24 08:00:00  a root token is in use, last for read kv/\\u001b[2Jx
                            root, from 10.0.0.1
 
@@ -166,10 +166,10 @@ describe('quorate watch --once', () => {
     const cwd = await temporaryFolder();
     await writeFile(join(cwd, 'audit.log'), '');
     const empty = await quorate(['watch', '--once', 'audit.log'], { cwd });
-    expect([empty.status, empty.stderr]).toEqual([5, expect.stringContaining('nothing was judged')]);
+    expect([empty.status, empty.stderr]).toEqual([5, expect.stringContaining('nothing was evaluated')]);
     await writeFile(join(cwd, 'audit.log'), entry('2026-12-24T08:00:00Z'));
     const old = await quorate(['watch', '--once', '--since', '2026-12-25', 'audit.log'], { cwd });
-    expect([old.status, old.stderr]).toEqual([5, expect.stringContaining('no entry since 2026-12-25T00:00:00Z')]);
+    expect([old.status, old.stderr]).toEqual([5, expect.stringMatching(/no audit entry since\s+2026-12-25T00:00:00Z/)]);
   });
 
   it('judges without the records of ceremonies where it cannot read them, and says so', async () => {
@@ -178,7 +178,7 @@ describe('quorate watch --once', () => {
     await writeFile(join(cwd, 'quorate.yaml'), 'clusters: { a: { peers: [{ name: b, address: "https://b" }] } }\n');
     await writeFile(join(cwd, 'records'), 'not a folder');
     const ended = await quorate(['watch', '--once', 'audit.log'], { cwd });
-    expect([ended.status, ended.stderr]).toEqual([5, expect.stringMatching(/records\s+cannot\s+be\s+read/)]);
+    expect([ended.status, ended.stderr]).toEqual([5, expect.stringMatching(/cannot read\s+\S+records:/)]);
   });
 
   it('refuses what is no log, and tells of damaged lines', async () => {

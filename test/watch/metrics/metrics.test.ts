@@ -96,7 +96,7 @@ describe('the address of the metrics', () => {
     expect(parseEndpoint('127.0.0.1:9105')).toEqual({ host: '127.0.0.1', port: 9105 });
     expect(parseEndpoint('[::1]:9105')).toEqual({ host: '::1', port: 9105 });
     for (const wrong of ['', '9105', ':9105', '::1:9105', '127.0.0.1:99999', 'http://localhost:1']) {
-      expect(() => parseEndpoint(wrong)).toThrow('--metrics wants');
+      expect(() => parseEndpoint(wrong)).toThrow('--metrics must be');
     }
   });
 });
