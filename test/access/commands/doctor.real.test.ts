@@ -134,7 +134,7 @@ describe(`access doctor on ${SERVER}`, () => {
       'the token can log in from this machine',
     ]);
     const { stdout } = await accessAs(env, ...doctor, ...tries('billing', 'WRONG'));
-    expect(textsOf({ ...ended, stdout }, 'login')[1]).toBe('the token is for another audience than the role job takes');
+    expect(textsOf({ ...ended, stdout }, 'login')[1]).toBe("the JWT's audience does not match the role job");
     expect(await alive()).toEqual(before);
     const away = SETUP.roles.map((one) => (one.name === 'job' ? { ...one, network: BUILD.network } : one));
     for (const roles of [away, SETUP.roles]) {

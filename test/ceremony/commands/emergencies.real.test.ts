@@ -113,7 +113,7 @@ describe('an auto-unseal cluster', () => {
     await allow();
     const failed = await desk.run('unseal', ...desk.shares);
     expect([failed.status, errorCode(failed), await standings(live)]).toEqual([3, 'not-ready', [SEALED]]);
-    expect(unwrap(failed.stderr)).toContain('its seal does not decrypt');
+    expect(unwrap(failed.stderr)).toContain('its auto-unseal device fails to decrypt');
     expect((await lastRecord(desk.folder)).text).not.toContain('shares-wrong');
 
     await allow('encrypt', 'decrypt');
@@ -133,7 +133,7 @@ describe('an auto-unseal cluster', () => {
     const first = await invitationTo(apart, 'collect', seen);
     await handIn(apart, await joinWith(alice, first));
     const refused = await tryToJoin(bo, first);
-    expect(unwrap(refused.stderr)).toMatch(/its seal does not decrypt.*Do not restart/);
+    expect(unwrap(refused.stderr)).toMatch(/its auto-unseal device fails to decrypt.*Do not restart/);
     failing.press('ctrl-c');
     await failing.exit;
     expect((await lastRecord(apart.desk)).text).not.toContain('shares-wrong');
@@ -156,7 +156,7 @@ describe('an auto-unseal cluster', () => {
     await allow('encrypt');
     await expect(rotation.start()).rejects.toMatchObject({
       code: 'server-error',
-      message: expect.stringContaining('its seal does not decrypt') as string,
+      message: expect.stringContaining('its auto-unseal device fails to decrypt') as string,
       hint: expect.stringContaining('Do not restart') as string,
     });
     await allow('encrypt', 'decrypt');

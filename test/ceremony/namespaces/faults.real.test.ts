@@ -253,6 +253,6 @@ describe('namespaces on one peer, when things go wrong', () => {
     });
     expect(await codeOf(ceremony.start())).toBe('sealed');
     expect(ceremony.refused).toEqual([]);
-    expect(ceremony.said.join(' ')).toContain('cannot load what is in it');
+    expect(ceremony.said.join(' ')).toContain("cannot load the namespace's contents");
   });
 });

@@ -124,7 +124,7 @@ describe(`db exec with roles and logins that were there before, on ${SERVER}`, (
     expect(lacking).toContain('path "database/creds/other" { capabilities = ["read"] }');
     const ended = await token({ policies: ['wide'] });
     await admin('POST', 'auth/token/revoke', { token: ended });
-    expect(await says(['readonly'], ended)).toContain('It has expired, was revoked');
+    expect(await says(['readonly'], ended)).toContain('The token has expired, was revoked');
     const login = await approle('away', { token_policies: ['wide'], token_bound_cidrs: '192.0.2.0/24' });
     const away = await run(['db', 'exec', 'readonly', '--login', login, '--target', at5432(), '--', 'true']);
     expect(away.stderr).toMatch(/its token is not accepted from this\s+address/);

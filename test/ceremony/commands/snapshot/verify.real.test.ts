@@ -187,7 +187,7 @@ describe('quorate snapshot verify --open, with auto-unseal', () => {
     await keys.allow(key, 'encrypt');
     const broken = await open(...seal);
     expect(errorCode(broken), broken.stderr).toBe('server-error');
-    expect(unwrap(broken.stderr)).toContain('its seal does not decrypt');
+    expect(unwrap(broken.stderr)).toContain('its auto-unseal device fails to decrypt');
 
     await keys.allow(key, 'encrypt', 'decrypt');
     const ended = await desk.resume(...desk.shares);

@@ -75,9 +75,9 @@ describe('deploy systemd', () => {
     const config = join(folder, 'quorate.yaml');
     expect(stdout).toContain(`ExecStart=/bin/true watch --format json --config ${config} ${logs.join(' ')}\n`);
     expect(stdout).toContain('\nUser=openbao\n');
-    expect(stderr).toContain('the unit cannot read /tmp/audit.log');
+    expect(stderr).toContain('the systemd unit cannot read /tmp/audit.log');
     expect(stderr).not.toContain('cannot read /var/log');
-    expect(stderr).toContain('will not watch for API keys');
+    expect(stderr).toContain('will not check API key expiry');
     expect(await faultsIn('quorate-watch.service', stdout)).toEqual([]);
     expect(errorCode(await run(...watch))).toBe('usage');
     expect(errorCode(await run(...watch, '--node', 'north', '--', ...logs))).toBe('usage');
