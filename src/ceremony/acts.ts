@@ -57,10 +57,10 @@ const LONGEST = 390;
 async function decide(run: Run, script: CommonScript, objection: string): Promise<void> {
   const administrator = script.administrator?.name ?? 'the administrator';
   run.people.say(`An objection was made: “${objection}”`);
-  run.people.say('The ceremony stops here, unless it is overruled for a reason that the record keeps.');
+  run.people.say('The ceremony stops unless the objection is overruled, with a reason for the record.');
   if (await run.people.acceptException('The administrator overrules the objection.', 'overrule')) {
     const fields = await run.people.act({
-      say: 'Read the objection back, and say why the ceremony goes on.',
+      say: 'Read the objection aloud, and state why the ceremony continues.',
       fields: [REASON, WHO],
     });
     const [reason = '', who = ''] = [fields[REASON]?.trim(), fields[WHO]?.trim()];
@@ -79,7 +79,7 @@ async function decide(run: Run, script: CommonScript, objection: string): Promis
   }
   const decision = 'the ceremony stops here';
   await run.record({ event: 'exception', expected: EXPECTED, happened: objection, decision, by: administrator });
-  throw new QuorateError('cancelled', 'stopped by an objection, before the step began');
+  throw new QuorateError('cancelled', 'the ceremony was stopped by an objection before the step began');
 }
 
 const REASON = 'reason';

@@ -47,14 +47,14 @@ export async function keepSecretId(
   }
   const named = await session.read(`${role}/role-id`, call);
   const roleId = (named as { role_id?: unknown } | null)?.role_id;
-  if (typeof roleId !== 'string') throw new QuorateError('server-response', 'the server tells no role id');
+  if (typeof roleId !== 'string') throw new QuorateError('server-response', 'the server returned no role ID for the AppRole role');
   return roleId;
 }
 
 async function makeSecretId(session: Session, role: string, call: CallOptions): Promise<string> {
   const made = await session.write(`${role}/secret-id`, {}, call);
   const id = (made as { secret_id?: unknown } | null)?.secret_id;
-  if (typeof id !== 'string') throw new QuorateError('server-response', 'the server made no secret id');
+  if (typeof id !== 'string') throw new QuorateError('server-response', 'the server returned no secret ID for the AppRole role');
   return id;
 }
 
@@ -69,7 +69,7 @@ async function isKnown(session: Session, role: string, there: Secret, call: Call
 
 /** A file from another cluster, or one that an interruption cut short, would be a login that fails when it is needed. */
 function staleFile(file: string): QuorateError {
-  return new QuorateError('file-exists', `${file} is there, and the cluster does not know what is in it`, {
-    hint: 'It is left from another cluster, or was cut short. Move it away, and go on.',
+  return new QuorateError('file-exists', `${file} already exists, and the cluster does not recognise the secret ID in it`, {
+    hint: 'The file is from another cluster, or is truncated. Move it away and try again.',
   });
 }

@@ -89,13 +89,13 @@ async function admit(
 
 async function confirmException(run: Run, share: Share, answer: GivenShare, refusal: QuorateError): Promise<void> {
   run.people.say(refusal.message);
-  const question = 'If this share is wrong, everyone has to enter theirs again.';
+  const question = 'If this share is wrong, all custodians must enter their shares again.';
   if (!(await run.people.acceptException(question, 'unlisted'))) throw refusal;
   await run.record({
     event: 'exception',
-    expected: 'a share of the current generation of the roster',
+    expected: "a share from the roster's current generation",
     happened: `${refusal.code}: a share with x ${share.x}`,
-    decision: 'given to the peers after a typed confirmation',
+    decision: 'submitted to the peers after a typed confirmation',
     by: answer.who ?? 'administrator',
   });
 }

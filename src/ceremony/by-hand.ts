@@ -31,7 +31,7 @@ export async function askUntil(run: Run, { say, task, why }: ByHand): Promise<vo
     if (left === undefined) return;
     run.people.say(`  ${left}.`);
   }
-  throw new QuorateError('not-ready', left ?? 'it was not done', { hint: 'Do it and resume the ceremony.' });
+  throw new QuorateError('not-ready', left ?? 'the manual step was not completed', { hint: 'Complete the manual step, then resume the ceremony.' });
 }
 
 async function wait(run: Run, why: ByHand['why'], before: string | undefined): Promise<string | undefined> {
@@ -91,12 +91,12 @@ export async function restartByHand(
       await watch.end();
     }
     if (watch.gone) return;
-    run.people.say(`  ${peer.name} was not seen to go away: it was not restarted.`);
+    run.people.say(`  ${peer.name} was not restarted: no interruption was detected.`);
   }
   throw new QuorateError('not-ready', `${peer.name} was not restarted`, {
     hint:
       command === undefined
-        ? 'Restart it when the ceremony asks for it: resume it.'
+        ? 'Resume the ceremony, and restart the server when prompted.'
         : 'Check quorate status: the command may have restarted another server. It must restart $QUORATE_PEER and wait for it.',
   });
 }

@@ -13,8 +13,8 @@ export async function clearAway(run: Run): Promise<void> {
   await recordDeadline(
     run,
     unsettled
-      ? 'nothing is cancelled: the last call of the rotation is not settled'
-      : 'what this ceremony has under way is cancelled on every peer',
+      ? "nothing is cancelled, because the outcome of the rotation's final request is unknown"
+      : "this ceremony's operations in progress are cancelled on every peer",
   );
   if (unsettled) return;
   try {
@@ -22,19 +22,19 @@ export async function clearAway(run: Run): Promise<void> {
   } catch (error) {
     // The error that led here says more; a resume sweeps again.
     if (!isQuorateError(error)) throw error;
-    run.people.say(`Could not clean up yet: ${error.message}. Resuming the ceremony does.`);
+    run.people.say(`Could not clean up: ${error.message}. Resume the ceremony to retry.`);
   }
 }
 
 /** Who gave a share before the others went. */
 export async function recordDeadline(run: Run, decision: string): Promise<void> {
   const givers = new Set(linesOf(run.events, 'share.accepted').map(({ who, x }) => who ?? `x ${x}`));
-  const given = givers.size === 0 ? 'nobody has given a share' : `given by ${[...givers].join(', ')}`;
-  run.people.say(`Nobody has answered for too long; ${given}. ${decision.replace(/^./, (one) => one.toUpperCase())}.`);
+  const given = givers.size === 0 ? 'no share was submitted' : `shares were submitted by ${[...givers].join(', ')}`;
+  run.people.say(`Timed out waiting for an answer; ${given}. ${decision.replace(/^./, (one) => one.toUpperCase())}.`);
   await run.record({
     event: 'exception',
-    expected: 'an answer within the longest wait',
-    happened: `none came; ${given}`.slice(0, 390),
+    expected: 'an answer before the timeout',
+    happened: `timed out; ${given}`.slice(0, 390),
     decision,
     by: 'quorate',
   });

@@ -135,8 +135,8 @@ async function resume(loaded: LoadedScript, setting: CeremonySetting, folder: st
   const recorder = await reopenRecord(join(folder, RECORD_FILE), { now: () => setting.tools.now() });
   try {
     if (openingOf(recorder.lines).script !== sha256(loaded.text)) {
-      throw new QuorateError('record-invalid', `${SCRIPT_FILE} is not the script that this record was opened with`, {
-        hint: 'Put back the script that was approved.',
+      throw new QuorateError('record-invalid', `${SCRIPT_FILE} differs from the script that this ceremony was started with`, {
+        hint: 'Restore the approved script.',
       });
     }
     if (recorder.lines.at(-1)?.event === 'ceremony.closed') {
@@ -214,7 +214,7 @@ async function execute(
         step: number,
         id: step.id,
         title: step.title,
-        reason: 'the servers say it is done',
+        reason: 'the servers report that this step is already done',
       });
       continue;
     }

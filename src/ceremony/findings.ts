@@ -39,7 +39,7 @@ export function findingLines(failed: readonly Finding[]): readonly string[] {
   if (failed.length === 0) return [];
   return [
     ...failed.map(inWords),
-    'The ceremony goes on, as far as it needs none of these. Where the files of the script are elsewhere now: --script-folder.',
+    "The ceremony continues unless a step depends on these checks. If the script's files have moved, use --script-folder.",
   ];
 }
 
@@ -58,7 +58,7 @@ export function preflightFailed(unfit: readonly Finding[]): QuorateError {
     `${counted(unfit.length, 'check', 'checks')} failed; nothing was changed`,
     {
       faults: faultsIn(unfit),
-      hint: 'Fix these and run it again. In an emergency begin anew with --accept CODE --reason TEXT, which the record keeps.',
+      hint: 'Fix these problems and try again. In an emergency, start again with --accept CODE --reason TEXT; the reason is recorded.',
     },
   );
 }

@@ -13,7 +13,7 @@ export const write = v.strictObject({
     v.string(),
     v.maxLength(300),
     v.regex(/^[A-Za-z0-9_.~@+-]+(\/[A-Za-z0-9_.~@+-]+)*$/, 'an API path without /v1/, such as sys/policies/acl/NAME'),
-    v.check((path) => !path.split('/').some((part) => part === '.' || part === '..'), 'no . or .. in a path'),
+    v.check((path) => !path.split('/').some((part) => part === '.' || part === '..'), 'a path without . or .. segments'),
     // As the record will name it: found out after the write, it would be too late.
     v.check((path) => !looksSecret(`POST ${path}`), 'this path looks like a share or a token'),
   ),
@@ -33,7 +33,7 @@ export async function applyWrites(run: Run, session: Session, writes: readonly W
   for (const { path, data } of writes) {
     const before = await differences(session, path, data);
     if (before === 'none') {
-      await run.record({ event: 'note', text: `POST ${path}: there already, as written in the script` });
+      await run.record({ event: 'note', text: `POST ${path}: skipped, the server already matches the script` });
       continue;
     }
     if (before !== 'unreadable' && wasWritten(run, path) && (await staysMended(run, path, before))) continue;
@@ -50,8 +50,8 @@ export async function applyWrites(run: Run, session: Session, writes: readonly W
     const isOld = (now: string): boolean => now === before && now !== 'unreadable';
     const after = await readBackFrom(path, look, isOld, { signal: run.signal });
     if (after !== 'none' && after !== 'unreadable') {
-      throw new QuorateError('server-response', `${path} does not read back as written: ${after}`, {
-        hint: 'Put it right on the server, resume the ceremony, and confirm that it stays so.',
+      throw new QuorateError('server-response', `${path} differs from what was just written, in: ${after}`, {
+        hint: 'Correct it on the server, resume the ceremony, and confirm that your correction is kept.',
       });
     }
   }
@@ -62,16 +62,16 @@ function wasWritten(run: Run, path: string): boolean {
 }
 
 async function staysMended(run: Run, path: string, fields: string): Promise<boolean> {
-  const happened = `${path} is no longer as the script wrote it: ${fields}`.slice(0, 390);
+  const happened = `${path} has changed since the script wrote it: ${fields}`.slice(0, 390);
   run.people.say(`${happened}.`);
-  if (!(await run.people.acceptException('It stays as it is on the server, and is not written again.', 'fixed'))) {
+  if (!(await run.people.acceptException("Keep the server's current values, and skip this write.", 'fixed'))) {
     return false;
   }
   await run.record({
     event: 'exception',
-    expected: 'the server has what the script wrote',
+    expected: 'the server matches what the script wrote',
     happened,
-    decision: 'left as it is on the server after a typed confirmation',
+    decision: "kept the server's values after a typed confirmation",
     by: 'administrator',
   });
   return true;

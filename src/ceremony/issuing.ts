@@ -15,7 +15,7 @@ import { sha256 } from './record/line.ts';
 export function issuedMessage(base64: string, who: string, hint: string): Uint8Array {
   const message = new Uint8Array(Buffer.from(base64, 'base64'));
   if (message.length > 64 && [0x84, 0x85, 0x86, 0xc1].includes(message[0] ?? 0)) return message;
-  throw new QuorateError('server-response', `what the server issued to ${who} is not encrypted`, { hint });
+  throw new QuorateError('server-response', `the server returned an unencrypted share or token for ${who}`, { hint });
 }
 
 interface Issued {

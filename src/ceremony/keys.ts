@@ -36,14 +36,14 @@ export async function loadScriptKeys(
       const key = await tools.checkPublicKey(bytes, { now: tools.now(), minimumValidityDays });
       if (key.fingerprint === pgp.fingerprint) keys.set(holder, key);
       else
-        fail(holder, `${pgp.file} holds another key than the script names`, 'Compare the fingerprint with its owner.');
+        fail(holder, `the key in ${pgp.file} does not match the fingerprint in the script`, "Confirm the fingerprint with the key's owner.");
     } catch (error) {
       rethrowBug(error);
       fail(holder, error.message, error.hint ?? `Ask ${holder} for a new export of the public key.`);
     }
   }
   if (named.length > 0 && keys.size === named.length) {
-    findings.push(passed('pgp-key', `${named.length} OpenPGP keys can encrypt and are those that the script names`));
+    findings.push(passed('pgp-key', `${named.length} OpenPGP keys can encrypt and match the script's fingerprints`));
   }
   return { keys, findings };
 }
@@ -52,7 +52,7 @@ export async function loadScriptKeys(
 export function usableKey(keys: ScriptKeys, holder: string): PublicKeyFacts {
   const key = keys.get(holder);
   if (key !== undefined) return key;
-  throw new QuorateError('key-unusable', `there is no usable OpenPGP key of ${holder}`, {
-    hint: 'This finding cannot be accepted: nobody could read what is encrypted to that key.',
+  throw new QuorateError('key-unusable', `${holder} has no usable OpenPGP key`, {
+    hint: 'Fix the key. This check cannot be overridden with --accept: data encrypted to that key would be unreadable.',
   });
 }

@@ -9,27 +9,27 @@ interface KindEntry {
 /** Every kind of ceremony, loaded only when it is used. */
 const KINDS = {
   'init': {
-    summary: 'initialise a new cluster; every custodian proves that they can read their share',
+    summary: 'initialise a new cluster, and verify that each custodian can read their share',
     load: async () => (await import('./kinds/init.ts')).init,
   },
   'unseal': {
-    summary: 'give shares to every sealed peer, each checked before it is sent',
+    summary: 'unseal every sealed peer, checking each key share before it is sent',
     load: async () => (await import('./kinds/unseal.ts')).unseal,
   },
   'drill': {
-    summary: 'prove that a set of custodians can open the cluster; changes nothing',
+    summary: "verify that a set of custodians' key shares is valid; changes nothing",
     load: async () => (await import('./kinds/drill.ts')).drill,
   },
   'root-token': {
-    summary: 'generate a root token by quorum for one reviewed plan, and revoke it',
+    summary: 'generate a root token, apply one reviewed plan with it, and revoke it',
     load: async () => (await import('./kinds/root-token.ts')).rootToken,
   },
   'rotate-keyring': {
-    summary: 'rotate the encryption key for new writes; no share changes',
+    summary: 'rotate the encryption key for new writes; key shares do not change',
     load: async () => (await import('./kinds/rotate-keyring.ts')).rotateKeyring,
   },
   'seal': {
-    summary: 'seal every peer, once an unseal quorum is seen to be at hand',
+    summary: 'seal every peer, after checking that the cluster can be unsealed again',
     load: async () => (await import('./kinds/seal.ts')).seal,
   },
   'restart': {
@@ -37,19 +37,19 @@ const KINDS = {
     load: async () => (await import('./kinds/restart.ts')).restart,
   },
   'rotate-root-key': {
-    summary: 'new unseal shares: n, threshold and custodians may change',
+    summary: 'issue new unseal key shares; count, threshold and custodians may change',
     load: async () => (await import('./kinds/rotate-root-key.ts')).rotateRootKey,
   },
   'rotate-recovery-key': {
-    summary: 'new recovery shares of a cluster that unseals itself',
+    summary: 'issue new recovery key shares for a cluster with auto-unseal',
     load: async () => (await import('./kinds/rotate-recovery-key.ts')).rotateRecoveryKey,
   },
   'migrate-seal': {
-    summary: 'migrate to another seal without downtime: shares, an HSM or a key service',
+    summary: 'migrate between Shamir, HSM and key service seals without downtime',
     load: async () => (await import('./kinds/migrate-seal.ts')).migrateSeal,
   },
   'verify-snapshot': {
-    summary: 'prove on a temporary server that a snapshot opens and its data decrypts',
+    summary: 'verify on a temporary server that a snapshot unseals and its data decrypts',
     load: async () => (await import('./kinds/verify-snapshot.ts')).verifySnapshot,
   },
   'restore-snapshot': {
@@ -76,8 +76,8 @@ export function kindSummaries(): readonly { readonly name: KindName; readonly su
 /** @throws QuorateError `usage` for an unknown kind. */
 export async function loadKind(name: string): Promise<Kind> {
   if (!Object.hasOwn(KINDS, name)) {
-    throw new QuorateError('usage', `there is no kind of ceremony called ${name}`, {
-      hint: `Kinds: ${Object.keys(KINDS).join(', ')}.`,
+    throw new QuorateError('usage', `unknown ceremony type: ${name}`, {
+      hint: `Use one of: ${Object.keys(KINDS).join(', ')}.`,
     });
   }
   return KINDS[name as KindName].load();

@@ -55,8 +55,8 @@ export function unsealedFollower(surveys: readonly PeerSurvey[]): boolean {
 export async function activePeer(run: Pick<Run, 'cluster' | 'signal'>): Promise<Peer> {
   const peer = await electedPeer(run);
   if (peer !== undefined) return peer;
-  throw new QuorateError('not-ready', 'no peer leads the cluster', {
-    hint: 'quorate status shows what each peer says. Unseal them if they are sealed (quorate unseal), then resume the ceremony.',
+  throw new QuorateError('not-ready', 'the cluster has no active node', {
+    hint: 'Check the peers with quorate status. If they are sealed, run quorate unseal. Then resume the ceremony.',
   });
 }
 
@@ -83,8 +83,8 @@ export async function leadingServer({ cluster, signal }: Pick<Run, 'cluster' | '
     await sleep(POLL, undefined, { signal });
   }
   if (limited !== undefined) throw limited;
-  throw new QuorateError('not-ready', 'no peer leads the cluster', {
-    hint: 'The cluster is unsealed first, then its namespaces. quorate status shows what each peer says.',
+  throw new QuorateError('not-ready', 'the cluster has no active node', {
+    hint: 'Unseal the cluster before its namespaces. Check the peers with quorate status.',
   });
 }
 
@@ -127,8 +127,8 @@ export class Leadership {
   async check(run: Pick<Run, 'signal'>): Promise<void> {
     const { isSelf, activeTime } = await this.peer.leader({ signal: run.signal });
     if (isSelf && activeTime === this.#activeTime) return;
-    throw new QuorateError('leader-changed', `${this.peer.name} no longer leads, or was elected anew`, {
-      hint: 'What was given to it is void. The operation starts again from a clean state on every peer.',
+    throw new QuorateError('leader-changed', `${this.peer.name} is no longer the active node, or was re-elected`, {
+      hint: 'Shares already submitted to it no longer count. The operation restarts from a clean state on every peer.',
     });
   }
 
@@ -140,7 +140,7 @@ export class Leadership {
     const steadyFrom = Date.now() + NEW_LEADER - ledFor(this.#activeTime);
     if (Date.now() < steadyFrom) {
       const seconds = NEW_LEADER / 1000;
-      run.people.say(`  ${this.peer.name} was just elected. Waiting until it has led for ${seconds} seconds.`);
+      run.people.say(`  ${this.peer.name} was just elected. Waiting until it has been active for ${seconds} seconds.`);
     }
     while (Date.now() < steadyFrom) {
       await this.check(run);

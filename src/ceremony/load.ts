@@ -32,10 +32,10 @@ export async function loadScript(text: string, file: string): Promise<LoadedScri
     ...kind.faults(script),
     ...script.people
       .filter(({ before }) => !steps.has(before))
-      .map(({ before }) => `people: there is no step ${before}; steps are ${[...steps].join(', ')}`),
+      .map(({ before }) => `people: unknown step ${before}; the steps are ${[...steps].join(', ')}`),
   ];
   if (faults.length > 0) {
-    throw new QuorateError('document-invalid', `${file} is not a script that can be run`, {
+    throw new QuorateError('document-invalid', `${file} is not a valid ceremony script`, {
       faults: faults.map((message) => ({ message })),
       hint: 'Correct the script; nothing was changed.',
     });
@@ -73,8 +73,8 @@ export function exampleKeys(script: CommonScript): Finding[] {
     : [
         failed(
           'ssh-key',
-          `the SSH key of ${names.join(', ')} is still the example's`,
-          'Put in what `ssh-keygen -lf` prints for their public key, or leave `ssh` out.',
+          `the SSH key fingerprint of ${names.join(', ')} is still the template's placeholder`,
+          'Replace it with the fingerprint from `ssh-keygen -lf` for their public key, or remove `ssh`.',
         ),
       ];
 }

@@ -34,7 +34,7 @@ function claimOf({ events }: Run): LockClaim {
 /** One ceremony at a time: taken before anything else happens, freed by `unlockStep`. */
 export const lockStep: Step = freeingOnError({
   id: LOCK,
-  title: 'the ceremony lock is taken, so that no other ceremony runs on this cluster',
+  title: 'take the ceremony lock, so that no other ceremony runs on this cluster',
   who: 'administrator',
   done: (run) => withLeading(run, (session) => holdsLock(run, session)),
   run: takeLock,
@@ -42,7 +42,7 @@ export const lockStep: Step = freeingOnError({
 
 export const unlockStep: Step = freeingOnError({
   id: 'unlock',
-  title: 'the ceremony lock is released',
+  title: 'release the ceremony lock',
   who: 'administrator',
   done: (run) => withLeading(run, async (session) => !(await holdsLock(run, session))),
   run: (run) => withLeading(run, (session, isRepeat) => freeLock(run, session, isRepeat)),
@@ -69,7 +69,7 @@ export function freeingOnError(step: Step, isClean: (run: Run) => boolean | Prom
         } catch (second) {
           // The error that led here says more.
           if (!isQuorateError(second)) throw second;
-          run.people.say(`The ceremony lock could not be released: ${second.message}. Resuming this ceremony does.`);
+          run.people.say(`The ceremony lock could not be released: ${second.message}. Resume this ceremony to release it.`);
         }
         throw error;
       }
@@ -112,7 +112,7 @@ export async function takeLock(run: Run): Promise<void> {
         event: 'exception',
         expected: 'a free ceremony lock',
         happened: `it was held by ${describeClaim(from)}`,
-        decision: 'taken over; every peer was seen idle',
+        decision: 'taken over after verifying that every peer is idle',
         by: claim.who,
       });
     }
@@ -127,7 +127,7 @@ export async function takeLock(run: Run): Promise<void> {
       event: 'exception',
       expected: 'a ceremony lock',
       happened: error.message,
-      decision: 'accepted: the ceremony goes on without one',
+      decision: 'overridden with --accept: the ceremony continues without a lock',
       by: claim.who,
     });
   }
@@ -144,7 +144,7 @@ export async function freeLock(run: Run, session: Session, isRepeat = false): Pr
     if (!isQuorateError(error, 'server-unsupported') || !isAccepted(run, LOCK)) throw error;
     return undefined;
   });
-  if (freed === undefined) await run.record({ event: 'note', text: 'there is no ceremony lock, as was accepted' });
+  if (freed === undefined) await run.record({ event: 'note', text: 'there is no ceremony lock to release (overridden with --accept)' });
   else await run.record({ event: 'lock', state: freed || isRepeat ? 'released' : 'lost' });
 }
 
@@ -195,15 +195,15 @@ async function clearedAway(run: Run, holder: LockClaim): Promise<boolean> {
   if (left === undefined) return false;
   await cancelThoseOf(run, left);
   run.people.say(
-    `The ceremony ${holder.ceremony} was killed on this machine and left its lock behind, which is taken over. It can be resumed after this one.`,
+    `The ceremony ${holder.ceremony} was killed on this machine. Taking over its lock; you can resume it after this ceremony.`,
   );
   return true;
 }
 
 function isGivenUp(run: Run, holder: LockClaim): Promise<boolean> {
   run.people.say(`Another ceremony holds the lock: ${describeClaim(holder)}.`);
-  run.people.say('Somebody may be at it, or go on with it: quorate ceremony resume.');
-  return run.people.acceptException('Nobody is at that ceremony any more.', 'take over');
+  run.people.say('It may still be running, or be continued later with quorate ceremony resume.');
+  return run.people.acceptException('Confirm that the other ceremony has been abandoned.', 'take over');
 }
 
 /** Time alone never frees a lock: somebody must agree, and every peer must be seen idle. */
@@ -214,7 +214,7 @@ async function mayTakeOver(run: Run, holder: LockClaim): Promise<boolean> {
   throw new QuorateError(
     'ceremony-locked',
     `another ceremony holds the lock, ${describeClaim(holder)}, and the peers are not idle: ${busy.join('; ')}`,
-    { hint: 'Resume that ceremony, or cancel what is under way. Then run this one again.' },
+    { hint: 'Resume that ceremony, or cancel the operations in progress. Then run this one again.' },
   );
 }
 
@@ -228,7 +228,7 @@ async function notIdleElsewhere(run: Run): Promise<readonly string[]> {
     const surveys = await surveyPeers(there.cluster.peers, { signal: run.signal });
     if (path !== '' && !surveys.some(({ state }) => state === 'active')) continue;
     const found = await notIdle({ ...there, signal: run.signal });
-    busy.push(...found.map((one) => `${path === '' ? 'the root' : path}: ${one}`));
+    busy.push(...found.map((one) => `${path === '' ? 'the root namespace' : path}: ${one}`));
   }
   return busy;
 }
@@ -238,7 +238,7 @@ export async function notIdle(run: Pick<Run, 'cluster' | 'login' | 'signal'>): P
   const { underWay, unknown } = await lookForOperations(run);
   return [
     ...underWay.map(
-      ({ peer, what, nonce, progress }) => `${peer.name} holds ${what} (nonce ${nonce}, ${progress} shares given)`,
+      ({ peer, what, nonce, progress }) => `${peer.name} has ${what} in progress (nonce ${nonce}, ${progress} shares submitted)`,
     ),
     ...unknown.map(({ peer, why }) => `${peer}: ${why}`),
   ];

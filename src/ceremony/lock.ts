@@ -78,7 +78,7 @@ export async function updateNonce(
   options: LockOptions = {},
 ): Promise<void> {
   await amend(session, options, (holder) => {
-    if (holder === undefined) throw new QuorateError('ceremony-locked', 'the ceremony lock was released by somebody');
+    if (holder === undefined) throw new QuorateError('ceremony-locked', 'the ceremony lock was released outside this ceremony');
     if (holder.ceremony !== own.ceremony) throw locked(holder);
     return holder.nonce === nonce ? undefined : { ...holder, nonce };
   });
@@ -114,8 +114,8 @@ function holderIn(data: unknown): LockClaim | undefined {
   const read = v.safeParse(claim, data);
   if (read.success) return read.output;
   if ((data as { readonly ceremony?: unknown }).ceremony === '') return undefined;
-  throw new QuorateError('server-response', `${ENTRY} holds something that is no ceremony lock`, {
-    hint: 'Somebody else writes there. Look at it, and delete it when no ceremony runs.',
+  throw new QuorateError('server-response', `${ENTRY} does not contain a valid ceremony lock`, {
+    hint: 'Another client writes to that path. Inspect the entry, and delete it while no ceremony is running.',
   });
 }
 
@@ -141,8 +141,8 @@ export async function lockFinding(session: Session): Promise<Finding> {
   if (state instanceof QuorateError) {
     return failed(
       'lock',
-      `this login may not read the ceremony lock at ${ENTRY}`,
-      `Give its policy create, read and update on ${ENTRY}.`,
+      `the token is not permitted to read the ceremony lock at ${ENTRY}`,
+      `Grant create, read and update on ${ENTRY} in its policy.`,
     );
   }
   switch (state.kind) {
@@ -152,13 +152,13 @@ export async function lockFinding(session: Session): Promise<Finding> {
       return failed(
         'lock',
         `another ceremony holds the lock: ${describeClaim(state.holder)}`,
-        'Resume that one, or wait for its end. Where nobody is at it any more, the lock can be taken over: quorate ' +
-          'asks at a terminal; without one, --accept lock. Every peer must be idle.',
+        'Resume that ceremony, or wait until it finishes. If it was abandoned, take over the lock: confirm ' +
+          'at a terminal, or use --accept lock. Every peer must be idle.',
       );
     case 'missing':
       return failed(
         'lock',
-        `there is no KV store of version 2 at ${mount}/, so that two ceremonies could run at once`,
+        `the ceremony lock needs a KV version 2 secrets engine at ${mount}/; without it, two ceremonies could run at once`,
         `POST sys/mounts/${mount} with {"type": "kv", "options": {"version": "2"}}, as ceremonies/init.yaml does.`,
       );
   }
@@ -171,6 +171,6 @@ export function describeClaim({ ceremony, kind, who, nonce }: LockClaim): string
 
 function locked(holder: LockClaim): QuorateError {
   return new QuorateError('ceremony-locked', `another ceremony holds the lock: ${describeClaim(holder)}`, {
-    hint: 'Resume that one, or wait for its end. --accept lock takes it over once every peer is seen idle.',
+    hint: 'Resume that ceremony, or wait until it finishes. --accept lock takes over the lock if every peer is idle.',
   });
 }

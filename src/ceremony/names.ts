@@ -11,7 +11,7 @@ const NAME = /^[\p{L}\p{N}]\p{M}*(?:[\p{L}\p{N}]\p{M}*|[ .'@_-])*$/u;
 /** Marks, and the letters of Korean syllables that some systems take apart. */
 const COMPOSABLE = /[\p{M}\u1100-\u11ff]/u;
 const INVISIBLE = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{Default_Ignorable_Code_Point}]/u;
-const SHAPE = "a name of letters, digits, blanks and . ' @ _ -";
+const SHAPE = "a name of letters, digits, spaces and . ' @ _ -";
 
 /** The one spelling of a name. */
 export function composedName(name: string): string {
@@ -25,7 +25,7 @@ export const isName = (name: string): boolean => NAME.test(name) && !INVISIBLE.t
 export function nameFault(name: string): string {
   const [invisible] = INVISIBLE.exec(name) ?? [];
   if (invisible === undefined) return SHAPE;
-  return `the invisible character ${characterCode(invisible)} is in this name: type the name anew`;
+  return `the name contains the invisible character ${characterCode(invisible)}; retype it`;
 }
 
 /**

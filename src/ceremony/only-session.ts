@@ -19,7 +19,7 @@ export const sessionOf = (folder: string): ReturnType<typeof standingOf> => stan
 const lockOf = (folder: string): string => join(dirname(folder), `.${basename(folder)}.sitting`);
 
 function busy(): QuorateError {
-  return new QuorateError('ceremony-locked', 'this ceremony is under way in another process on this machine', {
-    hint: 'Go on where it runs. If nobody is there any more, end that quorate; then resume.',
+  return new QuorateError('ceremony-locked', 'this ceremony is already running in another process on this machine', {
+    hint: 'Continue in that process. If it was abandoned, stop it, then resume the ceremony.',
   });
 }

@@ -16,15 +16,15 @@ import { isErrorFinding } from '../core/finding.ts';
 export function reachable(surveys: readonly PeerSurvey[]): Finding[] {
   const lost = surveys.filter((survey) => survey.state === 'unreachable');
   if (lost.length === 0) {
-    return [passed('reachable', `${surveys.length} of ${surveys.length} peers answer`)];
+    return [passed('reachable', `${surveys.length} of ${surveys.length} peers are reachable`)];
   }
   const nobodyProved = lost.length === surveys.length && lost.every(({ fault }) => fault?.code === 'server-identity');
   return lost.map((survey) => ({
     code: 'reachable',
     ...(nobodyProved ? { error: 'server-identity' as const } : {}),
     severity: 'error',
-    message: `${survey.peer.name} at ${survey.peer.address}: ${survey.fault?.message ?? 'no answer'}`,
-    fix: adviseOnUnreachable([survey], 'Start it, or correct its address, CA or pin in quorate.yaml.'),
+    message: `${survey.peer.name} at ${survey.peer.address}: ${survey.fault?.message ?? 'no response'}`,
+    fix: adviseOnUnreachable([survey], 'Start the peer, or correct its address, CA or pin in quorate.yaml.'),
   }));
 }
 
@@ -54,12 +54,12 @@ export function sameVersion(surveys: readonly PeerSurvey[]): Finding[] {
   if (hidden.length > 0) {
     const names = hidden.map(({ peer }) => peer.name).join(', ');
     const compared = sameVersion(surveys.filter((one) => !hidden.includes(one))).filter(isErrorFinding);
-    return [...compared, notice('version', `Not checked whether all peers run one version: it is hidden on ${names}.`)];
+    return [...compared, notice('version', `Not checked whether all peers run the same version: it is hidden on ${names}.`)];
   }
   const list = [...versions].sort().join(', ');
   return versions.size === 1
-    ? [passed('version', `one version: ${list}`)]
-    : [failed('version', `several versions: ${list}`, 'Bring all peers to one version first.')];
+    ? [passed('version', `all peers run the same version: ${list}`)]
+    : [failed('version', `the peers run different versions: ${list}`, 'Upgrade all peers to the same version first.')];
 }
 
 /** The peers' clocks agree with this machine's, and so with each other. */
@@ -69,7 +69,7 @@ export function clocksAgree(surveys: readonly PeerSurvey[], policy: Policy): Fin
   if (silent.length > 0) {
     const names = silent.map(({ peer }) => peer.name).join(', ');
     return [
-      failed('clock', `the time is not reported by ${names}`, 'Compare the clocks by hand, then --accept clock.'),
+      failed('clock', `cannot check the clocks: no time is reported by ${names}`, 'Compare the clocks manually, then use --accept clock.'),
     ];
   }
   const skews = surveys.flatMap(({ peer, health }) => {
@@ -83,7 +83,7 @@ export function clocksAgree(surveys: readonly PeerSurvey[], policy: Policy): Fin
     failed(
       'clock',
       `the clock of ${name} is ${Math.round(Math.abs(skew) / 1000)} s ${skew > 0 ? 'ahead of' : 'behind'} this machine's`,
-      'Set the clocks by NTP, here and there: times in the record and token lifetimes depend on them.',
+      'Synchronise this machine and the peers with NTP: record timestamps and token lifetimes depend on their clocks.',
     ),
   );
 }
@@ -96,7 +96,7 @@ export function withinPolicy(shares: number, threshold: number, policy: Policy):
     : [
         failed(
           'threshold',
-          `a threshold of ${threshold} is under the smallest that the policy allows, ${smallest}`,
+          `the threshold ${threshold} is below the policy's minimum of ${smallest}`,
           'Raise the threshold in the script; the limit is policy.smallest-threshold in quorate.yaml.',
         ),
       ];
@@ -116,14 +116,14 @@ export async function liveFindings(
 ): Promise<readonly Finding[]> {
   const active = surveys.find(({ state }) => state === 'active')?.peer ?? (await electedPeer(run, unsealedFollower));
   if (active === undefined) {
-    return [failed('leader', 'no peer leads the cluster', 'Unseal it; quorate status shows why.')];
+    return [failed('leader', 'the cluster has no active node', 'Unseal the cluster. Run quorate status for details.')];
   }
   let session: Session;
   try {
     session = await run.login(active);
   } catch (error) {
     assertFault(error);
-    const mend = error.hint ?? 'Correct the login in quorate.yaml.';
+    const mend = error.hint ?? 'Correct the auth settings in quorate.yaml.';
     return [failed('login', error.message, mend)];
   }
   try {
@@ -144,17 +144,17 @@ export async function oneLeader(run: PreflightRun): Promise<Finding[]> {
     const active = surveys.filter(({ state }) => state === 'active').map(({ peer }) => peer.name);
     const told = new Set(surveys.flatMap(({ leader }) => leader?.leaderAddress ?? []));
     seen.add(
-      `${active.join(' and ') || 'nobody'}${told.size > 1 ? `, while they name ${[...told].sort().join(' and ')}` : ''}`,
+      `${active.join(' and ') || 'none'}${told.size > 1 ? `, but the peers report the leaders ${[...told].sort().join(' and ')}` : ''}`,
     );
   }
   const [first = ''] = seen;
   const one = seen.size === 1 && run.cluster.peers.some(({ name }) => name === first);
-  if (one) return [passed('leader', `${first} leads`)];
+  if (one) return [passed('leader', `${first} is the active node`)];
   return [
     failed(
       'leader',
-      `not one leader: ${[...seen].join('; ')}`,
-      'Each address in quorate.yaml must be that of one peer, not of a load balancer; and one must lead.',
+      `the peers do not agree on one active node: ${[...seen].join('; ')}`,
+      'Check that each address in quorate.yaml points to a single peer, not a load balancer, and that one peer is active.',
     ),
   ];
 }

@@ -39,7 +39,7 @@ export function makeProof(
     ciphertext: sha256(ciphertext),
   });
   if (checked.success) return checked.output;
-  throw new QuorateError('usage', 'the name of the holder or of the ceremony has characters that no name has');
+  throw new QuorateError('usage', 'invalid characters in the holder or ceremony name');
 }
 
 /** The one line that a custodian hands over. */
@@ -59,22 +59,22 @@ export function parseProof(
   const parsed = text.length > LONGEST ? undefined : parseJson(text);
   const checked = v.safeParse(proof, parsed);
   if (!checked.success) {
-    throw new QuorateError('share-invalid', 'that is not a proof', {
-      hint: 'It is the one line that `quorate custodian decrypt FILE --proof` prints, from { to }. Where a mail has broken it into several, join them. Never paste the share.',
+    throw new QuorateError('share-invalid', 'the input is not a decryption proof', {
+      hint: 'Paste the line that `quorate custodian decrypt FILE --proof` prints, from { to }. If an email wrapped it, join the lines. Never paste the share.',
     });
   }
   const { holder, ceremony, ciphertext } = checked.output;
-  const hint = `It must be made from the file that was issued to ${issued.holder} in this ceremony.`;
+  const hint = `Generate the proof from the file that was issued to ${issued.holder} in this ceremony.`;
   if (ciphertext !== sha256(issued.ciphertext))
-    throw new QuorateError('share-owner', `that proof is for another encrypted share than ${issued.holder}'s`, {
+    throw new QuorateError('share-owner', `the proof is not for ${issued.holder}'s encrypted share`, {
       hint,
     });
   if (holder !== undefined && holder !== issued.holder)
-    throw new QuorateError('share-owner', `${holder}'s proof, not ${issued.holder}'s`, {
+    throw new QuorateError('share-owner', `the proof names ${holder} as the holder, not ${issued.holder}`, {
       // The file is the right one, which nobody else can read.
-      hint: `Make it again with --holder ${JSON.stringify(issued.holder)}.`,
+      hint: `Generate the proof again with --holder ${JSON.stringify(issued.holder)}.`,
     });
   if (ceremony !== undefined && issued.ceremony !== undefined && ceremony !== issued.ceremony)
-    throw new QuorateError('share-owner', 'that proof is for another ceremony', { hint });
+    throw new QuorateError('share-owner', 'the proof is for a different ceremony', { hint });
   return checked.output;
 }

@@ -11,8 +11,8 @@ import type { Custodian } from './script.ts';
 export type ProvedShare = LineOf<'share.proved'>;
 
 function notOwn(name: string, other: string): QuorateError {
-  return new QuorateError('share-owner', `${name} gave the fingerprint of ${other}'s share`, {
-    hint: `Resume, and have ${name} decrypt what was issued to them.`,
+  return new QuorateError('share-owner', `${name} submitted the fingerprint of ${other}'s share`, {
+    hint: `Resume the ceremony, and have ${name} decrypt their own share file.`,
   });
 }
 
@@ -69,15 +69,15 @@ export async function proveShares(
     const other = taken().get(x);
     if (other !== undefined) throw notOwn(custodian, other);
     const generation = left[0]?.generation ?? 0;
-    const how = 'on their own machine, by a receipt with their signature';
+    const how = 'on their own machine, with a signed receipt';
     await run.record({ event: 'share.proved', who: custodian, x, salt: proof.salt, fingerprint, generation, how });
   });
   const missing = left.filter(({ name }) => !proofs().has(name)).map(({ name }) => name);
   if (missing.length > 0) {
     throw new QuorateError(
       'ceremony-interrupted',
-      `${missing.join(', ')} did not prove that they can read their share`,
-      { hint: 'Resume the ceremony when they can take part.' },
+      `${missing.join(', ')} did not confirm that they can decrypt their share`,
+      { hint: 'Resume the ceremony when they are available.' },
     );
   }
 }
@@ -98,7 +98,7 @@ export function provedEntries(
 ): readonly RosterEntry[] {
   return custodians.map(({ name, pgp, ssh }): RosterEntry => {
     const proof = proofs.get(name);
-    if (proof === undefined) throw new QuorateError('bug', `no proof of ${name}`);
+    if (proof === undefined) throw new QuorateError('bug', `no decryption proof is recorded for ${name}`);
     return {
       'holder': name,
       'x': proof.x,

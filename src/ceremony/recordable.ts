@@ -23,11 +23,11 @@ export function refuseUnrecordable(
   }
   const { snapshot } = script as { snapshot?: { folder?: string } };
   const place = snapshot?.folder === undefined ? dirname(folder) : resolve(setting.scriptFolder, snapshot.folder);
-  if (!takesPlace(join(place, 'snapshot'))) throw refused('the path of the folder for records or snapshots');
+  if (!takesPlace(join(place, 'snapshot'))) throw refused('the path of the records or snapshots folder');
 }
 
 function refused(what: string): QuorateError {
-  return new QuorateError('usage', `${what} looks like a share or a token, or is too long: no record takes it`, {
-    hint: 'Nothing was changed. Give it another name; if it is a share or a token, treat it as compromised.',
+  return new QuorateError('usage', `${what} cannot be recorded: it looks like a share or a token, or is too long`, {
+    hint: 'Nothing was changed. Rename it; if it is a share or a token, treat it as compromised.',
   });
 }

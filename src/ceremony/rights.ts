@@ -16,8 +16,8 @@ export async function missingRules(
   const body = { paths: rules.map(([path]) => path) };
   const reply = await session.request('POST', 'sys/capabilities-self', body, { signal });
   if (reply.status !== 200) {
-    throw new QuorateError('denied', `${session.peer.name} does not tell what this login may do`, {
-      hint: 'Has the token expired? Log in again. Its policies must allow update on sys/capabilities-self, as the default policy does.',
+    throw new QuorateError('denied', `cannot read the token's capabilities from ${session.peer.name}`, {
+      hint: 'If the token has expired, log in again. Its policies must allow update on sys/capabilities-self, as the default policy does.',
     });
   }
   const looks = (needs: readonly string[]): readonly string[] =>

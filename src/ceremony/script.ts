@@ -14,7 +14,7 @@ export const filePath = v.pipe(
   v.minLength(1),
   v.maxLength(1000),
   oneLine,
-  v.check((text) => !placeLooksSecret(text), 'a share or a token is in this path'),
+  v.check((text) => !placeLooksSecret(text), 'this path appears to contain a share or a token'),
 );
 
 /** A name that can also be a file's name and an SSH principal, in one spelling; see names.ts. */
@@ -30,7 +30,7 @@ export const namespace = v.pipe(
   v.maxLength(400),
   v.regex(
     /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}(\/[A-Za-z0-9][A-Za-z0-9._-]{0,63})*$/,
-    'a namespace from the root on, such as team/a',
+    'a full namespace path, such as team/a',
   ),
 );
 
@@ -51,7 +51,7 @@ export const pgpKey = v.strictObject({
 
 const sshKey = v.strictObject({
   file: v.optional(filePath),
-  fingerprint: v.pipe(v.string(), v.regex(/^SHA256:[A-Za-z0-9+/]{43}$/, 'as ssh-keygen -l prints it: SHA256:...')),
+  fingerprint: v.pipe(v.string(), v.regex(/^SHA256:[A-Za-z0-9+/]{43}$/, 'a fingerprint as ssh-keygen -l prints it: SHA256:...')),
 });
 
 const person = { name: personName, affiliation: v.optional(line), ssh: v.optional(sshKey) } as const;
@@ -115,7 +115,7 @@ export function participantFaults(script: CommonScript, custodians: readonly Cus
     for (const { name } of people) {
       const key = fileNameOf(name);
       const other = seen.get(key);
-      if (other !== undefined) faults.push(`${name} is named twice: as ${other} and as ${role}`);
+      if (other !== undefined) faults.push(`${name} is listed twice: as ${other} and as ${role}`);
       seen.set(key, role);
     }
   }
@@ -130,7 +130,7 @@ export function participantFaults(script: CommonScript, custodians: readonly Cus
 export function snapshotScriptFaults(script: CommonScript): string[] {
   return [
     ...participantFaults(script),
-    ...(script.namespace === undefined ? [] : ['namespace: a snapshot is of the cluster with all of its namespaces']),
+    ...(script.namespace === undefined ? [] : ['namespace: not supported, because a snapshot covers the cluster and all its namespaces']),
   ];
 }
 
@@ -142,8 +142,8 @@ export function sizeFaults(script: {
 }): string[] {
   const { shares, threshold, custodians } = script;
   const faults: string[] = [];
-  if (custodians.length !== shares) faults.push(`shares is ${shares}, but ${custodians.length} custodians are named`);
+  if (custodians.length !== shares) faults.push(`shares is ${shares}, but ${custodians.length} custodians are listed`);
   if (threshold > shares) faults.push('the threshold is larger than the number of shares');
-  if (threshold === 1 && shares > 1) faults.push('a threshold of 1 needs shares: 1; the servers refuse it otherwise');
+  if (threshold === 1 && shares > 1) faults.push('a threshold of 1 requires shares: 1; the server rejects any other number');
   return faults;
 }

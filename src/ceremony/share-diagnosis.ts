@@ -3,8 +3,8 @@ import { hexValue } from '../core/hex.ts';
 import { base64Value } from './share-text.ts';
 
 const SHAPE = 'A share is 66 hexadecimal or 44 base64 characters.';
-const COUNT = `${SHAPE} Blanks do not count.`;
-const ALIKE = '0 and O, 1 and l, 5 and S, 8 and B are easily taken for one another.';
+const COUNT = `${SHAPE} Whitespace is ignored.`;
+const ALIKE = 'Check for look-alike characters: 0 and O, 1 and l, 5 and S, 8 and B.';
 
 /**
  * Says what a text looks like that is not a share, so that the person knows what they have in hand.
@@ -24,13 +24,13 @@ export function diagnoseSize({ single }: { readonly single: boolean }): QuorateE
 
 function explain(raw: Uint8Array, text: Uint8Array, single: boolean): readonly [string, string] {
   const length = text.length;
-  if (length === 0) return ['nothing was given', SHAPE];
+  if (length === 0) return ['no share was entered', SHAPE];
   return foreign(raw, text) ?? misspelt(text, length, single);
 }
 
 /** Things that people have at hand in a ceremony and give by mistake. */
 function foreign(raw: Uint8Array, text: Uint8Array): readonly [string, string] | undefined {
-  const decrypt = 'Decrypt it first, with `quorate custodian decrypt`, or give the file as one that is encrypted.';
+  const decrypt = 'Decrypt it first with `quorate custodian decrypt`, or submit it as an encrypted file.';
   if (startsWith(text, '-----BEGINPGPMESSAGE')) return ['that is an encrypted OpenPGP message, not a share', decrypt];
   if (startsWith(text, '-----BEGIN')) return ['that is a key or certificate, not a share', SHAPE];
   if (startsWith(text, 'ssh-') || startsWith(text, 'ecdsa-sha2-') || startsWith(text, 'sk-'))
@@ -38,19 +38,19 @@ function foreign(raw: Uint8Array, text: Uint8Array): readonly [string, string] |
   if (isToken(text))
     return [
       'that looks like a token, not a share',
-      'Take it for known to whoever could see this screen, and revoke it.',
+      'Revoke the token: it is exposed to anyone who could see this screen.',
     ];
   if (startsWith(text, '{') || startsWith(text, '['))
-    return ['that is JSON without a share in it', `${SHAPE} Those that a server has encrypted are decrypted first.`];
-  if (isQuote(text[0])) return ['what is in quotes there is not a share', SHAPE];
+    return ['the JSON contains no share', `${SHAPE} Decrypt encrypted shares first.`];
+  if (isQuote(text[0])) return ['the quoted text is not a share', SHAPE];
   if (raw[0] === 0xff || raw[0] === 0xfe || raw.includes(0))
     return ['that is not plain text (UTF-16 or binary)', `${SHAPE} Save the file as UTF-8 text.`];
   if ((text[0] ?? 0) >= 0x80)
-    return ['that is binary: an OpenPGP message, or the bytes of a share', `${SHAPE} ${decrypt}`];
+    return ['that is binary data, such as an OpenPGP message or a raw share', `${SHAPE} ${decrypt}`];
   if (text.length > 88 && startsWithAny(text, ['wc', 'wV', 'hQ', 'hF', 'hE']) && text.every(isBase64))
     return ['that is an encrypted OpenPGP message in base64, as the server issues it, not a share', decrypt];
-  if (text.includes(0x3a)) return ['what stands after the colon there is not a share', SHAPE];
-  if (wordCount(raw) >= 12) return ['that is a phrase of words, not a share', SHAPE];
+  if (text.includes(0x3a)) return ['the text after the colon is not a share', SHAPE];
+  if (wordCount(raw) >= 12) return ['that is a sequence of words, not a share', SHAPE];
   return undefined;
 }
 
@@ -63,27 +63,27 @@ function misspelt(text: Uint8Array, length: number, single: boolean): readonly [
     if ((length === 66 || length === 64) && first !== undefined) {
       return [`character ${first + 1} of ${length} is not hexadecimal`, ALIKE];
     }
-    return [`${length} hexadecimal characters, where a share has ${single ? '64' : '66'}`, COUNT];
+    return [`the input has ${length} hexadecimal characters, but a share has ${single ? '64' : '66'}`, COUNT];
   }
   if (length === 44) {
     const wrong = text.findIndex((character, index) => !isBase64(character) || (character === 0x3d && index < 43));
     if (wrong >= 0) return [`character ${wrong + 1} of 44 is not base64`, ALIKE];
-    if (text[43] === 0x3d) return single ? ['character 43 of 44 is not one that base64 has there', ALIKE] : withoutX();
+    if (text[43] === 0x3d) return single ? ['character 43 of 44 is not valid base64 in that position', ALIKE] : withoutX();
   }
-  return [`${length} characters, where a share has 66 hexadecimal or 44 base64 ones`, COUNT];
+  return [`the input has ${length} characters, but a share has 66 in hexadecimal or 44 in base64`, COUNT];
 }
 
 function withoutX(): readonly [string, string] {
   return [
-    '32 bytes, and a share has 33: the x-coordinate at the end is missing',
-    'Two hexadecimal characters were lost, or it is the key of a cluster with one share only, or no share at all.',
+    'the input has 32 bytes, but a share has 33: the last byte (the x-coordinate) is missing',
+    'Check whether two hexadecimal characters were lost. It may also be the key of a single-share cluster, or not a share at all.',
   ];
 }
 
 function notSingle(): readonly [string, string] {
   return [
-    '33 bytes, and the only share of a cluster has 32',
-    'It is a share of another cluster, or of a time when this one had several shares.',
+    "the input has 33 bytes, but this cluster's single share has 32",
+    'Use the current key. This share is from another cluster, or from when this cluster had several shares.',
   ];
 }
 

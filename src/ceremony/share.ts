@@ -38,8 +38,8 @@ export function parseShare(text: Secret, options: { readonly single?: boolean } 
       const [share, ...others] = found;
       if (share !== undefined && others.length === 0) return makeShare(share);
       if (share !== undefined) {
-        throw new QuorateError('share-invalid', `that holds ${found.length} shares, and one is wanted`, {
-          hint: 'Give one of them alone; of a file the second is meant by FILE#2.',
+        throw new QuorateError('share-invalid', `the input contains ${found.length} shares, but only one is expected`, {
+          hint: 'Submit one share at a time. To select the second share in a file, use FILE#2.',
         });
       }
       // In quotes, behind a label or in base64 once more, its characters would not tell what is wrong with it.
@@ -70,7 +70,7 @@ export function shareAt(text: Secret, number: number): Secret {
   const picked = pick(WITH_X);
   const share = picked === 0 ? pick(WITHOUT_X) : picked;
   if (typeof share !== 'number') return share;
-  throw new QuorateError('share-invalid', `share ${number} was asked for, and the text holds ${share}`);
+  throw new QuorateError('share-invalid', `share ${number} was requested, but the input contains only ${share}`);
 }
 
 function withShares<T>(raw: Uint8Array, size: number, use: (found: readonly Uint8Array[], utf8: Uint8Array) => T): T {

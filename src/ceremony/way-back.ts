@@ -64,10 +64,10 @@ async function startAndCancel(run: Run, session: Session, { what, purpose, path,
   const before = await mustRead(session, path);
   if (before['started'] === true && interrupted(run, what) && before['progress'] === 0) {
     await cancel(session, path, before);
-    await run.record({ event: 'note', text: `cancelled ${what}, which this ceremony had started before it stopped` });
+    await run.record({ event: 'note', text: `cancelled ${what}, which this ceremony had started before it was interrupted` });
   } else if (before['started'] === true) {
-    throw new QuorateError('no-way-back', `${what} is under way already, so that it can not be tried`, {
-      hint: `Find out who runs it. Resume this ceremony when it is over, or cancelled: ${cancelCommand(session.peer, path, nonceOf(before))}`,
+    throw new QuorateError('no-way-back', `cannot test ${what}: one is already in progress`, {
+      hint: `Find out who started it. Resume this ceremony when it has finished, or cancel it: ${cancelCommand(session.peer, path, nonceOf(before))}`,
     });
   }
   await run.record({ event: 'note', text: trial(what) });
@@ -100,17 +100,17 @@ async function startAndCancel(run: Run, session: Session, { what, purpose, path,
   if (!gone) {
     throw new QuorateError(
       'server-error',
-      `${what} was started for a trial and could not be cancelled (${cancelled.status})`,
-      { hint: `Cancel it with a token that may: ${cancelCommand(session.peer, path, nonceOf(after))}` },
+      `${what} was started as a test and could not be cancelled (${cancelled.status})`,
+      { hint: `Cancel it with a token that is permitted to: ${cancelCommand(session.peer, path, nonceOf(after))}` },
     );
   }
   if (lost !== undefined) throw lost;
   if (!ok) {
     throw new QuorateError(
       'no-way-back',
-      `this login cannot start ${what} (the server said ${started?.status.toString() ?? 'nothing'})`,
+      `the ceremony token cannot start ${what} (${started === undefined ? 'no response' : `status ${started.status}`})`,
       {
-        hint: `Its policy needs create, read, update and delete on ${path}. The root token was kept: give it that, and resume.`,
+        hint: `Grant create, read, update and delete on ${path} in its policy, then resume. The root token was not revoked.`,
       },
     );
   }
@@ -133,8 +133,8 @@ async function cancel(session: Session, path: string, running: Readonly<Record<s
 async function mustRead(session: Session, path: string): Promise<Readonly<Record<string, unknown>>> {
   const reply = await session.request('GET', path);
   if (reply.status === 200) return payloadOf(reply);
-  throw new QuorateError('no-way-back', `this login cannot read ${path} (the server said ${reply.status})`, {
-    hint: `Its policy needs create, read, update and delete on ${path}. The root token was kept: give it that, and resume.`,
+  throw new QuorateError('no-way-back', `the ceremony token cannot read ${path} (status ${reply.status})`, {
+    hint: `Grant create, read, update and delete on ${path} in its policy, then resume. The root token was not revoked.`,
   });
 }
 
@@ -153,14 +153,14 @@ export async function revokeAndProve(run: Run, session: Session, accessor: strin
   }
   const look = await session.request('GET', 'auth/token/lookup-self');
   if (look.status !== 403) {
-    throw new QuorateError('server-error', `the root token may still be alive (look-up said ${look.status})`, {
-      hint: 'Resume the ceremony: it revokes the token and looks again.',
+    throw new QuorateError('server-error', `the root token may still be valid (lookup-self returned ${look.status})`, {
+      hint: 'Resume the ceremony: it revokes the token and verifies that again.',
     });
   }
   await run.record({
     event: 'token.revoked',
     accessor,
-    proof: `GET auth/token/lookup-self answers 403${lost === undefined ? '' : ' (the reply to the revocation was lost)'}`,
+    proof: `GET auth/token/lookup-self returns 403${lost === undefined ? '' : ' (the response to the revocation was lost)'}`,
   });
 }
 

@@ -31,7 +31,7 @@ it('waits for a leader to have led for some seconds', async () => {
   await leadership.untilSteady(run);
   expect(Date.now() - before).toBeGreaterThan(300);
   expect(seen.looks).toBeGreaterThan(3);
-  expect(said.join()).toContain('Waiting until it has led');
+  expect(said.join()).toContain('Waiting until it has been active');
 });
 
 it('goes on at once where it has led for long', async () => {

@@ -41,11 +41,11 @@ describe('the stanza of a script that migrates a seal', () => {
   it.each([
     [
       { stanza: printed.replace('seal "quorate-kms"', 'seal "pkcs11"') },
-      'stanza: there is no seal "quorate-kms" in it',
+      'stanza: contains no seal "quorate-kms" block',
     ],
-    [{ 'old-stanza': printed }, 'old-stanza: there is no seal "static" in it'],
+    [{ 'old-stanza': printed }, 'old-stanza: contains no seal "static" block'],
     [{ stanza: 'seal "quorate-kms" {' }, 'stanza:1:21: a closing } is missing'],
-    [{ stanza: printed.replace('lib', 'pin').replace('/x.so', '0a'.repeat(32)) }, 'what looks like a key or a token'],
+    [{ stanza: printed.replace('lib', 'pin').replace('/x.so', '0a'.repeat(32)) }, 'appears to contain a key or a token'],
   ])('has the seal, and no secret: %j', async (stanzas, fault) => {
     await expect(load(stanzas)).rejects.toMatchObject({
       code: 'document-invalid',
@@ -74,7 +74,7 @@ describe('try-seal in a script that migrates a seal', () => {
   });
 
   it.each([
-    [{ to: 'awskms', stanza: 'seal "awskms" {\n}' }, 'only a transit seal can be tried'],
+    [{ to: 'awskms', stanza: 'seal "awskms" {\n}' }, 'only a transit seal can be tested'],
     [{ stanza: stanza.replace('key_name', 'name') }, 'the stanza must set key_name'],
     [{ stanza: undefined }, 'the stanza must set address'],
   ])('is refused where it could try nothing: %j', async (changes, fault) => {

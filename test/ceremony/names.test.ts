@@ -55,8 +55,8 @@ describe('a name', () => {
     ['Alice\u3164', /U\+3164/],
     ['Ali\u034fce', /U\+034F/],
     ['Alice\tExample', /U\+0009/],
-    ['Alice <a@example>', /letters, digits, blanks/],
-    ['\u0301Alice', /letters, digits, blanks/],
+    ['Alice <a@example>', /letters, digits, spaces/],
+    ['\u0301Alice', /letters, digits, spaces/],
   ])('that could deceive is refused, with the character: %j', (name, message) => {
     expect(v.safeParse(personName, name).issues?.[0].message).toMatch(message);
   });

@@ -40,7 +40,7 @@ describe('a proof', () => {
 
   test('under another name says which name it wants', () => {
     const text = renderProof(makeProof(sample(1), ciphertext, { holder: 'alice' }));
-    const hint = 'Make it again with --holder "Alice Example".';
+    const hint = 'Generate the proof again with --holder "Alice Example".';
     expect(() => parseProof(text, issued)).toThrow(expect.objectContaining({ hint }) as Error);
   });
 

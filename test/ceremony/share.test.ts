@@ -69,8 +69,8 @@ describe('parseShare', () => {
   });
 
   test.each([
-    ['nothing', '', /nothing/],
-    ['blanks', ' \n\t ', /nothing/],
+    ['nothing', '', /no share was entered/],
+    ['blanks', ' \n\t ', /no share was entered/],
     ['a lost character', 'ab'.repeat(33).slice(1), /65 hexadecimal/],
     ['one too many', `${'ab'.repeat(33)}a`, /67 hexadecimal/],
     ['two shares at once', 'ab'.repeat(66), /132 hexadecimal/],
@@ -84,7 +84,7 @@ describe('parseShare', () => {
     ['an OpenBao token', 's.3v4zSQRR9bHRRsXpHVeZZqyF', /token/],
     ['a Vault token', `hvs.${'CAESIJ'.repeat(12)}`, /token/],
     ['a labelled line', `Unseal Key 1: ${'ab'.repeat(30)}`, /after the colon/],
-    ['quotes', `"${'ab'.repeat(30)}"`, /quotes/],
+    ['quotes', `"${'ab'.repeat(30)}"`, /quoted text/],
     ['JSON', `{"key": "${'ab'.repeat(30)}"}`, /JSON/],
     ['words', 'abandon ability able about above absent absorb abstract absurd abuse access zoo', /words/],
   ])('names %s', (_, text, words) => {
@@ -182,9 +182,9 @@ distribute the key shares printed above.\n`;
   test.each([JSON.stringify(init(3)), JSON.stringify(init(3), null, 2), printed(3)])(
     'several: one has to be chosen',
     (text) => {
-      expect(refusal(text).message).toMatch(/holds 3 shares/);
+      expect(refusal(text).message).toMatch(/contains 3 shares/);
       expect(shareAt(Secret.fromText(text), 2).exposeText()).toBe(hex(2));
-      expect(() => shareAt(Secret.fromText(text), 4)).toThrow(/holds 3/);
+      expect(() => shareAt(Secret.fromText(text), 4)).toThrow(/contains only 3/);
     },
   );
 

@@ -8,14 +8,14 @@ export interface Remark {
 
 /** The API does not say whether such a peer was sealed by an operator or has lost its key service. */
 export const AUTO_UNSEAL_ADVICE =
-  'An auto-unseal server that was sealed by an operator stays sealed until it gets recovery shares (quorate unseal) or ' +
+  'An auto-unseal server that was sealed by an operator stays sealed until it gets recovery key shares (quorate unseal) or ' +
   'is restarted. If it has been sealed since it started, its HSM or key service is failing: check its log, and do not ' +
   'restart any peer that is still unsealed.';
 
 /** The next step for peers without data in a cluster that was initialised. */
 export const adviseOnEmpty = (names: readonly string[]): string =>
-  `Do not initialise ${names.join(', ')}: that would make another cluster. An empty server joins an unsealed one by the ` +
-  'retry_join in its configuration, or with `operator raft join`, and is unsealed then.';
+  `Do not initialise ${names.join(', ')}: that would create a second cluster. An empty server joins an unsealed one through ` +
+  'retry_join in its configuration, or with `operator raft join`, and can then be unsealed.';
 
 /** The next step for peers that were removed. */
 export const adviseOnRemoved = (names: readonly string[]): string =>
@@ -66,6 +66,6 @@ function diagnoseLeadership(surveys: readonly PeerSurvey[], isWhole: boolean): R
     return [{ code: 'no-quorum', text: `${text}${caveat}` }];
   }
   const text =
-    'No peer leads: until one does, other commands wait. An election takes some seconds. If it lasts, see the logs of the servers.';
+    'There is no active node, and other commands wait for one. An election takes a few seconds. If this persists, check the server logs.';
   return [{ code: 'no-active-node', text: `${text}${caveat}` }];
 }

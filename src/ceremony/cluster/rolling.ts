@@ -110,10 +110,10 @@ const describeLag = ({ name }: Peer): Finding =>
   );
 
 function notSpare(peer: Peer, failures: readonly Finding[]): QuorateError {
-  const message = `the cluster cannot do without ${peer.name} now: ${failures[0]?.message ?? ''}`.slice(0, 390);
+  const message = `cannot safely take ${peer.name} out of service now: ${failures[0]?.message ?? ''}`.slice(0, 390);
   return new QuorateError('preflight-failed', message, {
     faults: faultsIn(failures),
-    hint: 'Fix these and resume the ceremony.',
+    hint: 'Fix these problems, then resume the ceremony.',
   });
 }
 
@@ -143,7 +143,7 @@ export async function stepDown(run: Run, isDone: () => Promise<boolean>, only?: 
   });
   if (refusing === undefined) return;
   await askUntil(run, {
-    say: `This login may not have ${refusing} step down. Do it there with one that may: ${serverCli()} operator step-down.`,
-    why: async () => ((await isDone()) ? undefined : `${refusing} still leads`),
+    say: `The token is not permitted to make ${refusing} step down. With a token that is, run on that peer: ${serverCli()} operator step-down.`,
+    why: async () => ((await isDone()) ? undefined : `${refusing} is still the active node`),
   });
 }

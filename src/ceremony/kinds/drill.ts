@@ -45,7 +45,7 @@ function proved(run: Run): readonly string[] | undefined {
 function drillStep(): Step {
   return {
     id: 'drill',
-    title: 'custodians give their shares; the servers say whether they are right, and forget them',
+    title: 'custodians submit their shares; the servers verify and then discard them',
     who: 'custodians',
     done: (run) => proved(run) !== undefined,
     async run(run) {
@@ -54,15 +54,15 @@ function drillStep(): Step {
       const { givers } = await shareDrill(run, purpose, presentShares(run, 'the shares'));
       const after = await shape(run, purpose);
       if (before !== after) {
-        throw new QuorateError('server-response', 'the cluster is not as it was before the drill', {
-          hint: `Before: ${before}. After: ${after}. Find out what else happened meanwhile.`,
+        throw new QuorateError('server-response', "the cluster's key state changed during the drill", {
+          hint: `Before: ${before}. After: ${after}. Check which other operation ran at the same time.`,
         });
       }
       await run.record({
         event: 'check',
         code: PROVED,
         ok: true,
-        finding: `these shares open the cluster: ${givers.join(', ')}`.slice(0, 390),
+        finding: `these custodians' shares are valid: ${givers.join(', ')}`.slice(0, 390),
         facts: { givers: givers.join(', ').slice(0, 390), unchanged: after },
       });
     },
@@ -78,7 +78,7 @@ async function shape(run: Run, purpose: RotationPurpose): Promise<string> {
     const { term } = payloadOf(reply);
     return (
       `${threshold} of ${shares} shares, ${required} required, ` +
-      `${started ? 'a rotation' : 'no rotation'} under way, keyring term ${typeof term === 'number' ? term.toString() : 'not readable'}`
+      `${started ? 'a rotation' : 'no rotation'} in progress, keyring term ${typeof term === 'number' ? term.toString() : 'not readable'}`
     );
   });
 }
@@ -86,13 +86,13 @@ async function shape(run: Run, purpose: RotationPurpose): Promise<string> {
 function rosterStep(): Step {
   return {
     id: 'roster',
-    title: 'write the roster, with what is proved now',
+    title: 'update the roster with the verified shares',
     who: 'administrator',
     done: (run) => run.events.some(({ event }) => event === 'roster'),
     async run(run) {
       const { roster } = run;
       if (roster === undefined) {
-        await run.record({ event: 'note', text: 'no roster is kept of this cluster' });
+        await run.record({ event: 'note', text: 'this cluster has no roster' });
         return;
       }
       await keepRoster(run, withProved(roster, proved(run) ?? [], run.tools.now()));

@@ -21,12 +21,12 @@ function keyFaults(script: InitScript): string[] {
   const keyless = script.custodians.filter(({ pgp }) => pgp === undefined).map(({ name }) => name);
   if (script['insecure-plain-shares']) {
     const keyed = keyless.length < script.custodians.length || script['root-token'] !== undefined;
-    return keyed ? ['insecure-plain-shares is for a script without OpenPGP keys; take out the one or the others'] : [];
+    return keyed ? ['insecure-plain-shares cannot be combined with OpenPGP keys; remove the setting or the keys'] : [];
   }
   return [
-    ...keyless.map((name) => `${name} has no OpenPGP key, so that the share would leave the server in clear`),
+    ...keyless.map((name) => `${name} has no OpenPGP key, so their share would leave the server in plaintext`),
     ...(script['root-token'] === undefined && script.namespace === undefined
-      ? ['root-token names no OpenPGP key']
+      ? ['root-token has no OpenPGP key']
       : []),
   ];
 }
@@ -37,8 +37,8 @@ function hasWayBack(script: InitScript): Finding[] {
   return [
     failed(
       'way-back',
-      'the script names no ceremony-login, so that the ceremony will stop before the root token is revoked',
-      'Start from `quorate ceremony new init`, whose script has one.',
+      'the script has no ceremony-login, so the ceremony would stop before revoking the root token',
+      'Generate a script that has one with `quorate ceremony new init`.',
     ),
   ];
 }
@@ -53,8 +53,8 @@ function mayHaveData(script: InitScript, surveys: readonly PeerSurvey[], { roste
   return [
     failed(
       'uninitialised',
-      `the roster says that this cluster was initialised, and ${silent.join(', ')} may still have its data`,
-      'Start and unseal them: empty servers join them. For a new cluster, take the old roster out of quorate.yaml.',
+      `the roster shows that this cluster was already initialised, and ${silent.join(', ')} may still have its data`,
+      'Start and unseal those peers, so that empty servers join them. For a new cluster, remove the old roster from quorate.yaml.',
     ),
   ];
 }
@@ -66,7 +66,7 @@ function hasAudit(script: InitScript, surveys: readonly PeerSurvey[]): Finding[]
   return [
     failed(
       'audit',
-      'the script makes no audit device, and HashiCorp Vault has none of itself',
+      'the script enables no audit device, and HashiCorp Vault has none by default',
       'Add to first-writes: { path: sys/audit/file, data: { type: file, options: { file_path: /var/log/vault/audit.log } } }',
     ),
   ];
@@ -86,8 +86,8 @@ async function nestedSeals(script: InitScript, signal: AbortSignal, enter: Prefl
     return [
       failed(
         'nested-seals',
-        `${parent} has a seal of its own: OpenBao 2.7.2 could not unseal it any more after a restart`,
-        'Create the namespace in one without a seal of its own.',
+        `the parent namespace ${parent} has its own seal: with nested seals, OpenBao 2.7.2 cannot unseal it after a restart`,
+        'Create the namespace under a parent that is not sealable.',
       ),
     ];
   }
@@ -122,11 +122,11 @@ export const init: Kind<InitScript> = {
         failed(
           'uninitialised',
           peer.namespace === ''
-            ? `${peer.name} is initialised already (${state})`
-            : `the namespace ${peer.namespace} is there already on ${peer.name}`,
+            ? `${peer.name} is already initialised (${state})`
+            : `the namespace ${peer.namespace} already exists on ${peer.name}`,
           peer.namespace === ''
-            ? 'Init is for an empty cluster. Check the addresses in quorate.yaml.'
-            : 'Init creates a new namespace. Its name is from the root on.',
+            ? 'Init needs an uninitialised cluster. Check the addresses in quorate.yaml.'
+            : 'Init creates a new namespace. Give its full path from the root namespace.',
         ),
       ),
       ...unasked,
@@ -136,7 +136,7 @@ export const init: Kind<InitScript> = {
               'uninitialised',
               script.namespace === undefined
                 ? 'no peer is initialised'
-                : `there is no namespace ${script.namespace} yet`,
+                : `the namespace ${script.namespace} does not exist yet`,
             ),
           ]
         : []),
@@ -145,8 +145,8 @@ export const init: Kind<InitScript> = {
         ? [
             failed(
               'seal',
-              `the peers have different seals: ${[...seals].sort().join(', ')}`,
-              'Give all the same seal stanza.',
+              `the peers have different seal types: ${[...seals].sort().join(', ')}`,
+              'Configure the same seal stanza on all peers.',
             ),
           ]
         : []),

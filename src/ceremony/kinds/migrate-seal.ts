@@ -31,16 +31,16 @@ export const migrateSeal: Kind<MigrateSealScript> = {
     const { from, to } = script;
     const faults = [...participantFaults(script)];
     if (from === SHAMIR && to === SHAMIR)
-      faults.push('from and to are both shamir: new shares are the work of rotate-root-key');
-    if (to === SHAMIR && script.stanza !== undefined) faults.push('stanza: a Shamir seal has none; leave it out');
+      faults.push('from and to are both shamir: to issue new shares, use rotate-root-key');
+    if (to === SHAMIR && script.stanza !== undefined) faults.push('stanza: a Shamir seal has no stanza; remove this setting');
     if (from === SHAMIR && script['old-stanza'] !== undefined)
-      faults.push('old-stanza: a Shamir seal has none; leave it out');
+      faults.push('old-stanza: a Shamir seal has no stanza; remove this setting');
     const inStanza = to === SHAMIR ? [] : stanzaFaults('stanza', to, script.stanza);
     faults.push(
       ...(inStanza.length > 0 || (to === SHAMIR && script.stanza !== undefined) ? inStanza : trySealFaults(script)),
     );
     if (from !== SHAMIR) faults.push(...stanzaFaults('old-stanza', from, script['old-stanza']));
-    if (script.namespace !== undefined) faults.push('namespace: it is the seal of the cluster that is changed');
+    if (script.namespace !== undefined) faults.push('namespace: not supported, because a seal migration applies to the whole cluster');
     return faults;
   },
 
@@ -66,8 +66,8 @@ export const migrateSeal: Kind<MigrateSealScript> = {
           : [
               failed(
                 'seal-type',
-                `${peer.name} has the seal ${seal.type}, the script says from: ${script.from}`,
-                'Resume the ceremony that has begun to migrate it; or correct the script.',
+                `${peer.name} has the seal type ${seal.type}, but the script has from: ${script.from}`,
+                'If a ceremony has already begun this migration, resume it. Otherwise correct the script.',
               ),
             ],
       ),
@@ -92,7 +92,7 @@ export const migrateSeal: Kind<MigrateSealScript> = {
 function stanzaFaults(key: string, type: string, text = `seal "${type}" {}`): readonly string[] {
   try {
     const seals = blocksOf(parseHcl(text, key), 'seal', 1).map(({ labels }) => labels[0]);
-    return seals.includes(type) ? [] : [`${key}: there is no seal "${type}" in it`];
+    return seals.includes(type) ? [] : [`${key}: contains no seal "${type}" block`];
   } catch (error) {
     if (!isQuorateError(error, 'document-invalid')) throw error;
     return [error.message];
@@ -104,7 +104,7 @@ function together(): Finding {
     code: 'apart',
     severity: 'error',
     message: NOT_REMOTE,
-    fix: 'Have a threshold of the custodians in the room, or at the administrator’s terminal, and leave --remote out.',
+    fix: 'Omit --remote, and have a threshold of custodians enter their shares at the administrator’s terminal.',
     error: 'usage',
   };
 }
@@ -115,7 +115,7 @@ function unseen(version: string): Finding {
     code: 'flavour',
     severity: 'error',
     message: `HashiCorp Vault ${version} does not report the new seal during a migration`,
-    fix: "Upgrade Vault, or migrate the seal by hand as HashiCorp's documentation says.",
+    fix: "Upgrade Vault, or migrate the seal manually, following HashiCorp's documentation.",
     error: 'server-unsupported',
   };
 }
@@ -124,7 +124,7 @@ function retireStep(script: MigrateSealScript): Step {
   const shares = sharesOf(script.to);
   return {
     id: 'retire',
-    title: `what was written before is read, all peers are of one cluster, the roster says ${shares} shares`,
+    title: `verify that existing data is readable and the peers form one cluster; mark the roster as ${shares} shares`,
     who: 'administrator',
     done: (run) => run.events.some(({ event }) => event === 'roster'),
     async run(run) {
@@ -133,15 +133,15 @@ function retireStep(script: MigrateSealScript): Step {
       await assertOneCluster(run, run.cluster.peers, run.roster?.['cluster-id']);
       // The lock was written under the old seal.
       if (!(await withActive(run, (session) => holdsLock(run, session)))) {
-        throw new QuorateError('server-response', 'the ceremony lock from before the migration is not there', {
-          hint: 'Somebody took it over, or this is not the cluster that was migrated. Compare with the snapshot.',
+        throw new QuorateError('server-response', 'the ceremony lock taken before the migration is no longer held by this ceremony', {
+          hint: 'Another ceremony took it over, or this is not the migrated cluster. Compare its data with the snapshot.',
         });
       }
       await run.record({
         event: 'check',
         code: 'data',
         ok: true,
-        finding: 'what was written under the old seal is read',
+        finding: 'data written under the old seal is readable',
       });
       for (const text of notes(script)) await note(run, text);
       const { roster } = run;
@@ -152,14 +152,14 @@ function retireStep(script: MigrateSealScript): Step {
 }
 
 function notes({ from, to }: MigrateSealScript): readonly string[] {
-  const snapshot = `The snapshot, and every older one, is opened by ${from === SHAMIR ? 'the shares under a Shamir seal' : `the key of the old seal (${from})`}: keep that as long as you keep them.`;
+  const snapshot = `This snapshot and all older ones need ${from === SHAMIR ? 'the shares and a Shamir seal' : `the old seal's key (${from})`}: keep that as long as you keep the snapshots.`;
   if (to === SHAMIR)
     return [
-      'The shares are unseal shares from now on: after a restart a peer stays shut until they are given.',
+      'The shares are now unseal key shares: a restarted peer stays sealed until they are submitted.',
       snapshot,
     ];
   return [
-    `The shares are recovery shares from now on. They authorise, and open nothing: without the key of the seal (${to}) the cluster stays shut. Keep a second one, or a copy where it can have one.`,
+    `The shares are now recovery key shares. They authorise operations but cannot decrypt the root key: without the seal's key (${to}) the cluster stays sealed. Keep a second key, or a backup if the key allows one.`,
     snapshot,
   ];
 }

@@ -27,8 +27,8 @@ export const recover: Kind<RecoverScript> = {
     const findings: Finding[] = open.map(({ peer }) => ({
       code: 'all-sealed',
       severity: hopeless ? 'ok' : 'error',
-      message: `${peer.name} is unsealed${hopeless ? '; the rotation found neither the new nor the old shares live' : ''}`,
-      fix: 'Restart and seal nothing: resume the rotation, which repairs it and loses nothing, while a peer is unsealed.',
+      message: `${peer.name} is unsealed${hopeless ? '; the rotation found that neither the new nor the old shares are valid' : ''}`,
+      fix: 'Do not restart or seal any peer. Resume the rotation: while a peer is unsealed, that repairs the cluster without data loss.',
     }));
     if (open.length === 0) {
       const states = surveys.map((one) => named(one.peer.name, describeState(one))).join('; ');
@@ -36,7 +36,7 @@ export const recover: Kind<RecoverScript> = {
     }
     if (!known) {
       const mend = `Peers: ${cluster.peers.map(({ name }) => name).join(', ')}.`;
-      findings.push(failed('peer', 'the cluster has no peer of that name', mend));
+      findings.push(failed('peer', 'the requested peer is not in this cluster', mend));
     }
     return findings;
   },

@@ -19,7 +19,7 @@ export const restart: Kind<RestartScript> = {
   schema: restartScript,
   faults: (script) => [
     ...participantFaults(script),
-    ...(script.namespace === undefined ? [] : ['namespace: a restart concerns the whole cluster']),
+    ...(script.namespace === undefined ? [] : ['namespace: not supported, because a restart applies to the whole cluster']),
   ],
   preflight: restartPreflight,
   // The shares are proved by a drill.
@@ -33,7 +33,7 @@ export const restart: Kind<RestartScript> = {
     const restarts: readonly Step[] = [
       {
         id: 'prove',
-        title: 'the shares are entered once, and proved by a drill; an auto-unseal seal is tried instead',
+        title: 'enter the shares once and verify them with a drill; with auto-unseal, test the seal instead',
         who: 'custodians',
         done: hasBegun,
         run: (run) => rolling.proveUnseal(run),
@@ -67,7 +67,7 @@ export const restart: Kind<RestartScript> = {
 function snapshotStep({ snapshot }: RestartScript): Step {
   return {
     id: 'snapshot',
-    title: 'a snapshot is saved, which is the only way back to the old version',
+    title: 'save a snapshot, which is the only way to roll back to the old version',
     who: 'administrator',
     done: (run) => run.events.some(({ event }) => event === 'snapshot') || hasBegun(run),
     run: (run) => takeSnapshot(run, defined({ snapshot })),
@@ -76,7 +76,7 @@ function snapshotStep({ snapshot }: RestartScript): Step {
 
 const confirmStep: Step = {
   id: 'confirm',
-  title: 'all peers are unsealed, belong to one cluster, and have caught up',
+  title: 'verify that all peers are unsealed, belong to one cluster, and have caught up',
   who: 'administrator',
   done: () => false,
   async run(run) {
@@ -86,7 +86,7 @@ const confirmStep: Step = {
     if (behind.length === 0) return;
     const names = behind.map(({ name }) => name).join(', ');
     throw new QuorateError('not-ready', `sealed, unreachable or behind the active node: ${names}`, {
-      hint: 'quorate status shows the next step. Then resume the ceremony.',
+      hint: 'Run quorate status for the next step. Then resume the ceremony.',
     });
   },
 };

@@ -19,8 +19,8 @@ export const restoreShareKind: Kind<RestoreShareScript> = {
   schema: restoreShareScript,
   faults: (script) => [
     ...participantFaults(script),
-    ...(script.namespace === undefined ? [] : ['namespace: the node in quorate.yaml names its namespace']),
-    ...(script.trial && script['go-back'] ? ['trial and go-back exclude each other'] : []),
+    ...(script.namespace === undefined ? [] : ["namespace: not supported here; the node's namespace is set in quorate.yaml"]),
+    ...(script.trial && script['go-back'] ? ['trial and go-back cannot be combined'] : []),
   ],
   preflight,
   steps: (script) => (script.trial ? [openStep(script)] : [openStep(script), readBackStep(script)]),
@@ -33,7 +33,7 @@ type Subject = Source & WalletNode & RestoreState & { readonly shares: Uint8Arra
 
 /** Verifies the backup, and compares it with the node. It is repeated in every step, because a ceremony can be resumed. */
 async function inspect(script: RestoreShareScript, run: PreflightRun): Promise<Subject> {
-  if (run.walletNode === undefined) throw new QuorateError('usage', 'this ceremony only runs on the node itself');
+  if (run.walletNode === undefined) throw new QuorateError('usage', 'this ceremony must run on the MPC node itself');
   const folder = resolve(run.scriptFolder, script.backup);
   const signed = await readManifest(folder);
   const home = script.home && resolve(run.scriptFolder, script.home);
@@ -52,26 +52,26 @@ async function preflight(script: RestoreShareScript, run: PreflightRun): Promise
   const subject = await inspect(script, run);
   const { header, threshold, custodians, created } = subject.signed.manifest;
   const signers = custodians.filter(({ ssh }) => ssh !== undefined).length;
-  const made = `made on ${created.slice(0, 10)} for ${threshold} of ${custodians.length} custodians`;
+  const made = `created on ${created.slice(0, 10)} for ${threshold} of ${custodians.length} custodians`;
   return [
     passed(
       'manifest',
-      `${header.node} signed this backup of epoch ${header.epoch}, ${made}; its ${SHARES_FILE} is whole`,
+      `${header.node} signed this backup of epoch ${header.epoch}, ${made}; its ${SHARES_FILE} is intact`,
     ),
     subject.cluster === script.cluster
-      ? passed('cluster', `the store of ${script.node} is in ${script.cluster}`)
-      : failed('cluster', `the store of ${script.node} is not in ${script.cluster}`, 'Name its cluster in the script.'),
+      ? passed('cluster', `${script.node} stores its shares in the cluster ${script.cluster}`)
+      : failed('cluster', `${script.node} does not store its shares in the cluster ${script.cluster}`, "Set cluster in the script to the node's cluster."),
     ...(run.remote !== undefined && signers < threshold
       ? [
           failed(
             'ssh-keys',
             `only ${signers} custodians have an SSH key for receipts`,
-            'Have them come to the node, and leave --remote out.',
+            'Omit --remote, and have the custodians enter their pieces on the node.',
           ),
         ]
       : []),
     ...(script.trial
-      ? [notice('trial', 'This is a trial: the share is opened and checked, and nothing is stored.')]
+      ? [notice('trial', 'This is a trial run: the share is decrypted and verified, but not stored.')]
       : epochFindings(script, subject)),
   ];
 }
@@ -79,8 +79,8 @@ async function preflight(script: RestoreShareScript, run: PreflightRun): Promise
 function epochFindings(script: RestoreShareScript, { signed, committed, isInStore, isPresent }: Subject): Finding[] {
   const { epoch } = signed.manifest.header;
   if (isPresent && epoch < committed) {
-    const next = `The other nodes go back to it too. Then run quorate shares refresh ${script.wallet} on all nodes.`;
-    return [failed('share-lost', `${script.node} has already gone back to its share of epoch ${epoch}`, next)];
+    const next = `Revert the other nodes to that epoch too. Then run quorate shares refresh ${script.wallet} on all nodes.`;
+    return [failed('share-lost', `${script.node} has already reverted to its share of epoch ${epoch}`, next)];
   }
   if (isPresent) {
     return [
@@ -93,18 +93,18 @@ function epochFindings(script: RestoreShareScript, { signed, committed, isInStor
   }
   if (script['go-back']) {
     return epoch < committed
-      ? [passed('epoch', `the nodes go back from epoch ${committed} to the shares of epoch ${epoch}`)]
-      : [failed('epoch', `epoch ${epoch} is not before the committed epoch`, 'Leave --go-back out.')];
+      ? [passed('epoch', `the nodes revert from epoch ${committed} to the shares of epoch ${epoch}`)]
+      : [failed('epoch', `epoch ${epoch} is not before the committed epoch`, 'Omit --go-back.')];
   }
   if (epoch < committed) {
-    const fix = `Use the backup of epoch ${committed}. If there is none, all nodes must go back: use --go-back.`;
-    return [failed('epoch', `this backup is of epoch ${epoch}, and the nodes have committed epoch ${committed}`, fix)];
+    const fix = `Use the backup of epoch ${committed}. If there is none, all nodes must revert: use --go-back.`;
+    return [failed('epoch', `this backup is from epoch ${epoch}, but the nodes have committed epoch ${committed}`, fix)];
   }
   const fix = `Have an operator run quorate shares refresh ${script.wallet}. If every store is lost, accept this check.`;
   return [
     isInStore
       ? passed('commit-record', `epoch ${epoch} is the last committed one in the node's store`)
-      : failed('commit-record', `the store lacks epoch ${epoch}, so a later one may exist`, fix),
+      : failed('commit-record', `the node's store has no commit of epoch ${epoch}, so a later epoch may exist`, fix),
   ];
 }
 
@@ -113,7 +113,7 @@ function openStep(script: RestoreShareScript): Step {
   const end = script.trial ? 'checked' : script['go-back'] ? 'staged as the next epoch' : 'stored again';
   return {
     id: 'open',
-    title: `custodians give their pieces; the share is decrypted and ${end}`,
+    title: `custodians submit their backup pieces; the share is decrypted and ${end}`,
     who: 'custodians',
     done: async (run) =>
       checksOf(run.events, OPENED).length > 0 && (script.trial || (await inspect(script, run)).isPresent),
@@ -148,14 +148,14 @@ async function recordOpened(run: Run, { signed }: Subject, salted: Uint8Array): 
 function readBackStep(script: RestoreShareScript): Step {
   return {
     id: 'read-back',
-    title: 'read the share back from the store, and decrypt it as a boot does',
+    title: 'read the share back from the store, and decrypt it as the node does at boot',
     who: 'administrator',
     done: (run) => checksOf(run.events, READ_BACK).length > 0,
     async run(run) {
       const { isPresent, signed } = await inspect(script, run);
       if (!isPresent) {
         throw new QuorateError('share-undecryptable', `${script.node} cannot read the share that was just stored`, {
-          hint: 'Find out who writes to its store, and resume the ceremony.',
+          hint: "Find out what else writes to the node's store, then resume the ceremony.",
         });
       }
       const { epoch } = signed.manifest.header;
@@ -163,12 +163,12 @@ function readBackStep(script: RestoreShareScript): Step {
         event: 'check',
         code: READ_BACK,
         ok: true,
-        finding: `${script.node} reads its share of epoch ${epoch}`,
+        finding: `${script.node} can read its share of epoch ${epoch}`,
       });
       const { wallet, node } = script;
       run.people.say(
         script['go-back']
-          ? `  Next, every other node goes back to epoch ${epoch} too, with quorate shares revert or quorate shares restore --go-back. ` +
+          ? `  Next, revert every other node to epoch ${epoch} too, with quorate shares revert or quorate shares restore --go-back. ` +
               `Then run quorate shares refresh ${wallet} on all nodes and as an operator.`
           : `  Next, start ${node}, sign a test message, and refresh the shares with the MPC program.`,
       );

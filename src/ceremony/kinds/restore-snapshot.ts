@@ -31,8 +31,8 @@ export const restoreSnapshot: Kind<RestoreSnapshotScript> = {
   schema: restoreSnapshotScript,
   faults: (script) => [
     ...snapshotScriptFaults(script),
-    ...(script['in-place'] && !script.join ? ['join: a restore in place concerns all peers'] : []),
-    ...(script['in-place'] && script.peer !== undefined ? ['peer: a restore in place goes to the active node'] : []),
+    ...(script['in-place'] && !script.join ? ['join: cannot be false for an in-place restore, which applies to all peers'] : []),
+    ...(script['in-place'] && script.peer !== undefined ? ['peer: cannot be set for an in-place restore, which goes to the active node'] : []),
   ],
   preflight: restorePreflight,
   // A drill proves the shares before standbys are restarted. The roster that counts depends on the snapshot.
@@ -57,7 +57,7 @@ export const restoreSnapshot: Kind<RestoreSnapshotScript> = {
       ...held.during(restoring),
       remainsStep(plan, {
         mayReplaceRoster: async (run) => mayReplaceRoster(run, await resumeChoice(run, script)),
-        title: 'the roster goes back to the shares of the snapshot; root tokens that came back are counted',
+        title: "revert the roster to the snapshot's shares, and count restored root tokens",
         notes: (run) => listNotes(run, script),
         cleanUps: [releaseReturnedLock],
       }),
@@ -89,7 +89,7 @@ function createPlan(script: RestoreSnapshotScript, held: HeldShares): RestorePla
 function checkStep(script: RestoreSnapshotScript, held: HeldShares): Step {
   return {
     id: 'check',
-    title: "the snapshot's checksums are verified; custodians give its unseal shares, checked by the roster",
+    title: "verify the snapshot's checksums; custodians enter its unseal shares, checked against the roster",
     who: 'administrator, custodians',
     done: (run) => run.events.some((one) => one.event === 'step.done' && one.id === 'check'),
     async run(run) {
@@ -115,17 +115,17 @@ function mayReplaceRoster(run: Run, { snapshot, roster }: ChosenSnapshot): boole
 function describeShares(run: Run, choice: ChosenSnapshot): readonly string[] {
   const { roster } = choice;
   if (roster === undefined) return [];
-  const drill = 'Destroy no shares until quorate drill has proved a set.';
+  const drill = 'Do not destroy any shares until quorate drill has verified a set.';
   if (!mayReplaceRoster(run, choice)) {
     return [
-      `The roster stays as it is: no share of generation ${roster.generation} was seen to open the snapshot. ${drill}`,
+      `The roster is unchanged: no share of generation ${roster.generation} was verified against the snapshot. ${drill}`,
     ];
   }
   const isProved = areSharesProved(run);
   if (run.roster === undefined || haveCommonShare(roster, run.roster)) {
     return isProved || recordedChoice(run)?.['current keys'] === true
       ? []
-      : [`No share was tried on the snapshot. ${drill}`];
+      : [`No share was tested against the snapshot. ${drill}`];
   }
   const valid = `The shares of generation ${roster.generation} ${isProved ? 'are' : 'should be'} valid again.`;
   return [`${valid} If one of them was exposed, rotate them now.${isProved ? '' : ` ${drill}`}`];
@@ -143,12 +143,12 @@ async function listNotes(run: Run, script: RestoreSnapshotScript): Promise<reado
   const { snapshot } = choice;
   const safety = linesOf(run.events, 'snapshot').at(-1)?.file;
   return [
-    `The cluster is as it was at ${minuteOf(snapshot.taken)} UTC. Revoke again the tokens and secrets that were revoked since.`,
-    'Database users and passwords that changed since then do not match it: check them with quorate db doctor.',
+    `The cluster is restored to its state of ${minuteOf(snapshot.taken)} UTC. Revoke again the tokens and secrets that were revoked since.`,
+    'Database users and passwords that changed since then are out of sync: check them with quorate db doctor.',
     ...describeShares(run, choice),
     ...(safety === undefined
       ? []
-      : [`To undo the restore, restore this snapshot in place, with a login that may still do so: ${safety}`]),
+      : [`To undo the restore, restore this snapshot in place, with a token that is still permitted to: ${safety}`]),
     ...(script.join ? [] : ['The other peers must start with empty data folders, and join. See docs/recovery.md.']),
   ];
 }
@@ -159,6 +159,6 @@ async function releaseReturnedLock(run: Run, session: Session): Promise<void> {
   const time = await readLockTime(session);
   if (state.kind !== 'held' || !(Date.parse(time ?? '') < Date.parse(openingOf(run.events).time))) return;
   if (await releaseLock(session, state.holder)) {
-    await note(run, `the lock of ${state.holder.ceremony} came back with the snapshot, and was released`);
+    await note(run, `released the ceremony lock of ${state.holder.ceremony}, which was restored with the snapshot`);
   }
 }

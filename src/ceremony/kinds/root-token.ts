@@ -86,12 +86,12 @@ export const rootToken: Kind<RootTokenScript> = {
   remoteNeeds: () => ({ usesRoster: true, operation: 'generate-root' }),
 
   steps: (script): readonly Step[] => [
-    needingLogin(lockStep, (run) => note(run, 'Without a login, the lock is taken later, with the root token.')),
+    needingLogin(lockStep, (run) => note(run, 'Without authentication, the ceremony lock is taken later, with the root token.')),
     needingLogin(freeingOnError(countStep()), recordServerTime),
     freeingOnError(planStep(script)),
     freeingOnError(useStep(script), leftNothing),
     needingLogin(freeingOnError(compareStep(), leftNothing), closeWithoutLogin),
-    needingLogin(unlockStep, (run) => note(run, 'Without a login, the lock was held only while the root token lived.')),
+    needingLogin(unlockStep, (run) => note(run, 'Without authentication, the ceremony lock was held only while the root token was valid.')),
   ],
 };
 
@@ -105,7 +105,7 @@ function needingLogin(step: Step, instead: Step['run']): Step {
 }
 
 async function closeWithoutLogin(run: Run): Promise<void> {
-  await note(run, 'The root tokens were compared with the root token, right before its revocation.');
+  await note(run, 'The check for extra root tokens ran with the new root token, just before it was revoked.');
   await tellStale(run);
   const advice = await adviseOnRefusing(await activePeer(run));
   if (advice !== undefined) await note(run, advice);
@@ -115,12 +115,12 @@ async function closeWithoutLogin(run: Run): Promise<void> {
 function countStep(): Step {
   return {
     id: 'count',
-    title: 'the root tokens that live now are counted, by their accessors',
+    title: 'count the existing root tokens by their accessors',
     who: 'administrator',
     done: (run) => accessorsBefore(run) !== undefined,
     async run(run) {
       if (wasLastGiven(run)) {
-        const text = 'root tokens are not counted any more: one of this ceremony may be among them';
+        const text = 'skipped counting the existing root tokens: this ceremony may already have generated one';
         await run.record({ event: 'note', text });
         return;
       }
@@ -130,7 +130,7 @@ function countStep(): Step {
         if (!isQuorateError(error, 'denied') || !isAccepted(run, ROOT_TOKENS)) throw error;
         await run.record({
           event: 'note',
-          text: 'root tokens are not counted: this login may not look, as was accepted',
+          text: 'root tokens are not counted: the token is not permitted to list them (overridden with --accept)',
         });
       }
     },
@@ -141,7 +141,7 @@ function countStep(): Step {
 function planStep(script: RootTokenScript): Step {
   return {
     id: 'plan',
-    title: `the plan is compared with the server: ${script.plan.length} actions`,
+    title: `compare the plan with the server: ${script.plan.length} actions`,
     who: 'administrator',
     done: (run) => isApplied(run, script.plan),
     async run(run) {
@@ -156,7 +156,7 @@ function planStep(script: RootTokenScript): Step {
 function useStep(script: RootTokenScript): Step {
   return {
     id: 'use',
-    title: 'custodians give their shares; the plan is done with the root token, which is revoked, and proved gone',
+    title: 'custodians submit their shares; apply the plan with the root token, revoke it, and verify the revocation',
     who: 'custodians',
     done: (run) => isSettled(run) && checksOf(run.events, APPLIED).some(({ ok }) => ok),
     run: (run) => usePlan(run, script),
@@ -175,7 +175,7 @@ async function usePlan(run: Run, { 'plan': actions, 'unlisted-share': isUnlisted
   } else {
     await applyWithToken(run, actions, options);
   }
-  await run.record({ event: 'check', code: APPLIED, ok: true, finding: 'every action of the plan is done' });
+  await run.record({ event: 'check', code: APPLIED, ok: true, finding: 'all actions of the plan were applied' });
 }
 
 async function applyWithToken(run: Run, actions: Plan, options: AskOptions): Promise<void> {
@@ -205,7 +205,7 @@ async function leftNothing(run: Run): Promise<boolean> {
 function compareStep(): Step {
   return {
     id: 'compare',
-    title: 'no attempt is left, and there are no more root tokens than before',
+    title: 'verify that no root token generation is in progress, and no extra root token exists',
     who: 'administrator',
     done: () => false,
     async run(run) {
@@ -225,14 +225,14 @@ function compareStep(): Step {
 async function countFindings(session: Session): Promise<readonly Finding[]> {
   try {
     const { length } = await rootTokens(session);
-    return [passed(ROOT_TOKENS, `${length} root tokens live now`)];
+    return [passed(ROOT_TOKENS, `${length} root tokens exist now`)];
   } catch (error) {
     if (!isQuorateError(error, 'denied')) throw error;
     return [
       failed(
         ROOT_TOKENS,
-        'this login may not list and look up token accessors, so that a stray root token would not be found',
-        'Give it the rules for auth/token in the ceremony policy of ceremonies/init.yaml.',
+        'the token is not permitted to list and look up token accessors, so a stray root token would not be detected',
+        'Grant the auth/token rules of the ceremony policy in ceremonies/init.yaml.',
       ),
     ];
   }

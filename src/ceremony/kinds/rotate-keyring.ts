@@ -48,7 +48,7 @@ export const rotateKeyring: Kind<RotateKeyringScript> = {
 function rotateStep(): Step {
   return {
     id: 'rotate',
-    title: 'the keyring gets a new term, exactly one',
+    title: 'rotate the encryption key once, which adds a keyring term',
     who: 'administrator',
     async done(run) {
       const before = termBefore(run);
@@ -97,7 +97,7 @@ async function rotate(run: Run, leadership: Leadership): Promise<void> {
     if (again || sent !== 'broken off') break;
   }
   throw new QuorateError('outcome-unknown', `the keyring is still at term ${before}`, {
-    hint: 'Resume the ceremony: it reads the term first, and rotates only when there is no new one.',
+    hint: 'Resume the ceremony: it checks the term first, and rotates only if there is no new one.',
   });
 }
 
@@ -107,13 +107,13 @@ async function send(session: Session, path: string): Promise<'done' | 'broken of
     const reply = await session.request('POST', path, {});
     if (reply.status === 200 || reply.status === 204) return 'done';
     if (reply.status === 403) {
-      throw new QuorateError('denied', `this login may not rotate the keyring`, {
-        hint: `Its policy needs update and sudo on ${path}.`,
+      throw new QuorateError('denied', 'the token is not permitted to rotate the keyring', {
+        hint: `Grant update and sudo on ${path} in its policy.`,
       });
     }
     // A 500 can mean that the audit device failed after the rotation (OpenBao 2.7.2).
     if (reply.status === 500) return 'timed out';
-    throw new QuorateError('server-error', `the server answered POST ${path} with ${reply.status}`);
+    throw new QuorateError('server-error', `POST ${path} failed with status ${reply.status}`);
   } catch (error) {
     if (isQuorateError(error, 'server-unreachable')) return 'broken off';
     if (isQuorateError(error, 'server-timeout')) return 'timed out';
@@ -130,8 +130,8 @@ async function recordAfter(run: Run, before: number, term: number): Promise<void
   await run.record({
     event: 'exception',
     expected: `term ${before + 1}`,
-    happened: `term ${term}: somebody else, or the automatic rotation, rotated it too`,
-    decision: 'noted; no harm is done by it',
+    happened: `term ${term}: another client or automatic rotation also rotated the keyring`,
+    decision: 'noted; an extra rotation is harmless',
     by: 'quorate',
   });
 }
@@ -144,7 +144,7 @@ async function keyringFindings(session: Session): Promise<readonly Finding[]> {
   const { enabled, interval, max_operations: operations } = payloadOf(reply);
   const automatic =
     reply.status !== 200
-      ? `the policy of the automatic rotation was not readable (${path}: ${reply.status})`
+      ? `cannot read the automatic rotation settings (${path}: ${reply.status})`
       : enabled === true
         ? `automatic rotation: on, after ${plain(operations)} operations or an interval of ${plain(interval)} s (0: no interval)`
         : 'automatic rotation: off';
@@ -164,13 +164,13 @@ interface Term {
 async function readTerm(session: Session): Promise<Term> {
   const reply = await session.request('GET', 'sys/key-status');
   if (reply.status === 403) {
-    throw new QuorateError('denied', 'this login may not read sys/key-status', {
-      hint: 'Its policy needs read on it: without the term nobody can tell whether the keyring was rotated.',
+    throw new QuorateError('denied', 'the token is not permitted to read sys/key-status', {
+      hint: 'Grant read on that path in its policy: the key term is needed to verify the rotation.',
     });
   }
   const { term, install_time: installed, encryptions } = payloadOf(reply);
   if (reply.status !== 200 || typeof term !== 'number') {
-    throw new QuorateError('server-response', `sys/key-status was answered with ${reply.status} and no term`);
+    throw new QuorateError('server-response', `sys/key-status returned status ${reply.status} and no key term`);
   }
   return {
     term,

@@ -14,7 +14,7 @@ export const rotateRecoveryKey: Kind<RotateRecoveryKeyScript> = {
   schema: rotateRecoveryKeyScript,
   faults: (script) => [
     ...rotationFaults(script),
-    ...(script.namespace === undefined ? [] : ['namespace: the seals of namespaces have no recovery key']),
+    ...(script.namespace === undefined ? [] : ['namespace: not supported, because a namespace has no recovery key']),
   ],
   preflight: (script, run) => issuingPreflight(run, script, 'rotate-recovery-key'),
   remoteNeeds: () => ({ usesRoster: true, operation: 'rotate-recovery-key' }),

@@ -35,9 +35,9 @@ export const rotateRootKey: Kind<RotateRootKeyScript> = {
     const faults = [...participantFaults(script)];
     for (const name of ['shares', 'threshold', 'custodians'] as const) {
       if (script.seal === 'auto' && script[name] !== undefined)
-        faults.push(`${name}: with \`seal: auto\` no shares are issued; leave it out`);
+        faults.push(`${name}: with \`seal: auto\` no shares are issued; remove this setting`);
       if (script.seal === 'shamir' && script[name] === undefined)
-        faults.push(`${name} is missing (a cluster that unseals itself: \`seal: auto\`)`);
+        faults.push(`${name} is missing (for a cluster with auto-unseal, set \`seal: auto\`)`);
     }
     return faults;
   },

@@ -42,7 +42,7 @@ export const seal: Kind<SealScript> = {
       {
         code: 'reachable',
         severity: mute.length < surveys.length ? 'ok' : 'error',
-        message: `${surveys.length - mute.length} of ${surveys.length} peers answer`,
+        message: `${surveys.length - mute.length} of ${surveys.length} peers are reachable`,
         ...(mute.length < surveys.length
           ? {}
           : { fix: 'Stop the servers, and leave those with auto-unseal stopped.' }),
@@ -61,7 +61,7 @@ export const seal: Kind<SealScript> = {
 function byHandNotice(count: number): readonly Finding[] {
   if (count === 0) return [];
   const servers = counted(count, 'server', 'servers');
-  const text = `Vault seals only the active node, which needs a majority. Expect to stop or restart ${servers} by hand; the ceremony says which.`;
+  const text = `Vault seals only the active node, and electing one needs a majority. Expect to stop or restart ${servers} manually when prompted.`;
   return [notice('by-hand', text)];
 }
 
@@ -84,7 +84,7 @@ function unlessSealed(step: Step): Step {
         await step.run(run);
         return;
       }
-      await run.record({ event: 'note', text: 'no peer leads, so that there is no ceremony lock to take' });
+      await run.record({ event: 'note', text: 'skipped the ceremony lock: there is no active node' });
     },
   };
 }
@@ -93,8 +93,8 @@ function quorumStep(script: SealScript): Step {
   return {
     id: 'quorum',
     title: script['without-quorum']
-      ? 'somebody confirms that nobody has shown that they can unseal again'
-      : 'enough custodians show their shares; the roster proves them here, and nothing is sent',
+      ? 'confirm sealing without verifying that the cluster can be unsealed again'
+      : 'a threshold of custodians enter their shares, which are checked against the roster and not sent',
     who: script['without-quorum'] ? 'administrator' : 'custodians',
     // Resuming tests an auto-unseal seal again: the key service may have failed meanwhile.
     done: (run) =>
@@ -111,7 +111,7 @@ async function proveUnsealable(run: Run): Promise<void> {
   const hasBegun = run.events.some((one) => one.event === 'step.started' && one.id === 'seal');
   // Vault leaves standbys that are too few to elect an active node, which the test needs.
   if (!surveys.some(isOpen) || (hasBegun && !hasMajority(surveys) && !hasActive(surveys))) {
-    return run.record({ event: 'note', text: 'the cluster is out of service already; the seal was not tested' });
+    return run.record({ event: 'note', text: 'the cluster is already out of service; the seal was not tested' });
   }
   const peer = await assertSealAnswers(run, surveys);
   const finding = `the auto-unseal seal of ${peer} has encrypted a test value; decryption was not tested`;
@@ -125,7 +125,7 @@ const hasMajority = (surveys: readonly PeerSurvey[]): boolean => surveys.filter(
 const WITHOUT = 'an unseal quorum at hand';
 
 async function goWithout(run: Run): Promise<void> {
-  const question = 'Nobody has shown that they can unseal this cluster again. Without that it stays shut.';
+  const question = 'It has not been verified that this cluster can be unsealed again. It may stay sealed permanently.';
   if (!(await run.people.acceptException(question, 'seal without quorum'))) {
     throw new QuorateError('cancelled', 'sealing without a quorum was not confirmed; nothing was sealed');
   }
@@ -142,8 +142,8 @@ async function goWithout(run: Run): Promise<void> {
 async function showShares(run: Run): Promise<void> {
   const { roster } = run;
   if (roster === undefined) {
-    throw new QuorateError('roster-invalid', 'without a roster nobody can tell whether a share is the right one', {
-      hint: 'Name the roster in quorate.yaml (quorate custodian enroll makes one), or seal with --without-quorum.',
+    throw new QuorateError('roster-invalid', 'cannot verify the shares without a roster', {
+      hint: 'Set the roster in quorate.yaml (quorate custodian enroll creates one), or seal with --without-quorum.',
     });
   }
   const { threshold } = roster;
@@ -151,7 +151,7 @@ async function showShares(run: Run): Promise<void> {
   const shown = await (run.remote === undefined
     ? collectAtHand(run, set, threshold, ({ share, admission: { holder = 'A share', generation } }) => {
         share.bytes.wipe();
-        run.people.say(`${holder}: right, by the roster of generation ${generation}.`);
+        run.people.say(`${holder}: matches the roster (generation ${generation}).`);
       })
     : showRemotely(run, run.remote, set, threshold));
   if (shown.size < threshold) throw tooFew(shown.size, threshold);
@@ -161,7 +161,7 @@ async function showShares(run: Run): Promise<void> {
     event: 'check',
     code: QUORUM,
     ok: true,
-    finding: `shares that unseal, by the roster, and not sent: ${holders.join(', ')}`.slice(0, 390),
+    finding: `unseal shares checked against the roster, and not sent: ${holders.join(', ')}`.slice(0, 390),
     facts: { shown: shown.size, threshold, generation: roster.generation },
   });
 }
@@ -169,15 +169,15 @@ async function showShares(run: Run): Promise<void> {
 function tooFew(shown: number, threshold: number): QuorateError {
   return new QuorateError(
     'ceremony-interrupted',
-    `${shown} of ${threshold} custodians have shown their share; nothing was sealed`,
-    { hint: 'Resume the ceremony when enough are there. In an emergency: --without-quorum.' },
+    `only ${shown} of ${threshold} custodians have entered their share; nothing was sealed`,
+    { hint: 'Resume the ceremony when enough custodians are available. In an emergency, use --without-quorum.' },
   );
 }
 
 function sealStep(): Step {
   return {
     id: 'seal',
-    title: 'every peer is sealed, and says so itself',
+    title: 'seal every peer, and verify its seal status',
     who: 'administrator',
     done: async (run) => areAllSealed(await surveyCluster(run)),
     async run(run) {
@@ -204,8 +204,8 @@ async function sealAllTheSame(run: Run, error: unknown): Promise<void> {
   await run.record({
     event: 'exception',
     expected: 'the ceremony lock is released before the cluster is sealed',
-    happened: `it could not be (${error.code})`,
-    decision: 'sealed all the same; the next ceremony takes the lock over',
+    happened: `the lock could not be released (${error.code})`,
+    decision: 'sealed anyway; the next ceremony takes over the lock',
     by: 'quorate',
   });
 }

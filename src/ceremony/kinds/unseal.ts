@@ -45,7 +45,7 @@ export const unseal: Kind<UnsealScript> = {
     if (script.namespace === undefined) return faults;
     for (const entry of ['peers', 'namespaces'] as const) {
       if (script[entry] !== undefined)
-        faults.push(`${entry} cannot be combined with namespace: its peers follow the leader`);
+        faults.push(`${entry} cannot be combined with namespace: a namespace is unsealed on the active node, and standbys follow`);
     }
     return faults;
   },
@@ -57,7 +57,7 @@ export const unseal: Kind<UnsealScript> = {
       .map((survey) => named(survey.peer.name, describeState(survey)))
       .join('; ')
       .slice(0, 360);
-    const count = `${surveys.length - mute.length} of ${surveys.length} peers answer`;
+    const count = `${surveys.length - mute.length} of ${surveys.length} peers are reachable`;
     return [
       mute.length < surveys.length
         ? passed('reachable', mute.length === 0 ? count : `${count}; ${why}`)
@@ -82,7 +82,7 @@ export const unseal: Kind<UnsealScript> = {
  * it shut. The record says what was found.
  */
 function noted(finding: Finding): Finding {
-  return !isErrorFinding(finding) ? finding : passed(finding.code, `${finding.message}; unsealing goes on`);
+  return !isErrorFinding(finding) ? finding : passed(finding.code, `${finding.message}; unsealing continues`);
 }
 
 function collectStep(script: UnsealScript): Step {
@@ -90,8 +90,8 @@ function collectStep(script: UnsealScript): Step {
     id: 'collect',
     title:
       script.namespace === undefined
-        ? 'each share goes to every sealed peer, until all are open; then its namespaces'
-        : `shares go to the active peer, until ${script.namespace} is open there; the others follow`,
+        ? 'submit each unseal key share to every sealed peer until all are unsealed; then unseal the namespaces'
+        : `submit shares to the active node until ${script.namespace} is unsealed; the standbys follow`,
     who: 'custodians',
     async done(run) {
       const surveys = await surveyPeers(chosen(script, run.cluster.peers), { signal: run.signal });
@@ -166,7 +166,7 @@ function refuseAnother(sealed: readonly SealedPeer[], roster: Run['roster']): vo
       'cluster-mismatch',
       `${peer.name} has a different cluster id than the roster: ${seal.clusterId}`,
       {
-        hint: 'It was deleted and created again, or the roster is of another. Its shares were given out when it was created.',
+        hint: 'The namespace was deleted and recreated, or the roster is for a different one. Use the shares issued when it was created.',
       },
     );
   }
@@ -216,8 +216,8 @@ function refuseWhatSharesCannotOpen(surveys: readonly PeerSurvey[], sealed: read
   }
   const flavours = new Set(answering.flatMap(({ seal }) => (seal === undefined ? [] : [seal.flavour])));
   if (flavours.size > 1) {
-    throw new QuorateError('cluster-mismatch', `the peers are of ${[...flavours].sort().join(' and ')}`, {
-      hint: 'They cannot be one cluster. Check the addresses in quorate.yaml, or name the right peers with --peer.',
+    throw new QuorateError('cluster-mismatch', `the peers run different products: ${[...flavours].sort().join(' and ')}`, {
+      hint: 'They cannot form one cluster. Check the addresses in quorate.yaml, or select the right peers with --peer.',
     });
   }
 }
@@ -237,8 +237,8 @@ export function wantsOf(
   const size = (threshold: number, shares: number): string => `${threshold} of ${shares}`;
   const kinds = new Set(sealed.map(({ seal }) => size(seal.threshold, seal.shares)));
   if (roster === undefined && kinds.size > 1) {
-    throw new QuorateError('cluster-mismatch', `the peers want different shares: ${[...kinds].sort().join(', ')}`, {
-      hint: 'Without a roster nobody can tell which is right. Unseal one peer at a time with --peer.',
+    throw new QuorateError('cluster-mismatch', `the peers report different thresholds or share counts: ${[...kinds].sort().join(', ')}`, {
+      hint: 'Without a roster, quorate cannot tell which is correct. Unseal one peer at a time with --peer.',
     });
   }
   const follow = roster === undefined || (unlistedShare && kinds.size === 1);
@@ -246,7 +246,7 @@ export function wantsOf(
   return ({ threshold, shares }) => {
     const wanted = size(threshold, shares);
     if (expected === undefined || wanted === expected) return undefined;
-    return `wants ${wanted} shares, not ${expected}: given none`;
+    return `expects ${wanted} shares, not ${expected}, so none were sent`;
   };
 }
 
@@ -255,8 +255,8 @@ function chosen(script: UnsealScript, peers: readonly Peer[]): readonly Peer[] {
   if (names === undefined) return peers;
   const unknown = names.filter((name) => !peers.some((peer) => peer.name === name));
   if (unknown.length > 0) {
-    throw new QuorateError('cluster-unknown', `no peer is called ${unknown.join(', ')}`, {
-      hint: `The cluster has: ${peers.map((peer) => peer.name).join(', ')}.`,
+    throw new QuorateError('cluster-unknown', `unknown peer: ${unknown.join(', ')}`, {
+      hint: `The cluster's peers are: ${peers.map((peer) => peer.name).join(', ')}.`,
     });
   }
   return peers.filter((peer) => names.includes(peer.name));
@@ -272,8 +272,8 @@ function stale(left: readonly Left[]): string {
   const servers = odd.length === 1 ? 'its server' : 'their servers';
   return (
     `If the shares were rotated since ${odd.join(', ')} started, restart ${servers} first. ` +
-    'If the roster is older than the shares, resume the ceremony that made them, or give them with --unlisted-share. ' +
-    'That option also takes the earlier shares that a restored snapshot needs. '
+    'If the roster is older than the shares, resume the ceremony that issued them, or use --unlisted-share. ' +
+    'That option also accepts the earlier shares that a restored snapshot needs. '
   );
 }
 
@@ -293,7 +293,7 @@ function stillSealed(
     ...(rest.length === 0
       ? []
       : [
-          `${joinFirst(empty)}${stale(ours)}For the rest, when ${rest.length === 1 ? 'it is' : 'they are'} ready: ${again}`,
+          `${joinFirst(empty)}${stale(ours)}When the remaining ${rest.length === 1 ? 'peer is' : 'peers are'} ready, run: ${again}`,
         ]),
   ];
   return new QuorateError(
@@ -308,7 +308,7 @@ function stillSealed(
 function namespacesSealed(left: readonly Left[]): QuorateError {
   const [first, ...more] = new Set(left.map(({ peer }) => peer));
   return new QuorateError('sealed', `the cluster is unsealed; ${whyLeft(left)}`, {
-    hint: `When their custodians are there: quorate unseal${more.length === 0 ? ` --namespace ${first ?? ''}` : ''}`,
+    hint: `When the namespace custodians are available, run: quorate unseal${more.length === 0 ? ` --namespace ${first ?? ''}` : ''}`,
   });
 }
 

@@ -55,14 +55,14 @@ export const verifySnapshot: Kind<VerifySnapshotScript> = {
   steps: (script) => [
     {
       id: 'check',
-      title: "the snapshot's checksums are verified, and its hash is recorded",
+      title: "verify the snapshot's checksums, and record its hash",
       who: 'administrator',
       done: () => false,
       run: async (run) => recordChoice(run, await chooseSnapshot(run, script)),
     },
     {
       id: 'open',
-      title: 'a temporary server in recovery mode opens the snapshot with its shares, and decrypts every entry',
+      title: 'unseal the snapshot on a temporary server in recovery mode, and decrypt every entry',
       who: 'custodians',
       done: (run) => {
         const latest = checksOf(run.events, 'snapshot').at(-1)?.facts?.['digest'];
@@ -95,20 +95,20 @@ async function assertSealConfig(
     return;
   }
   if (file === undefined) {
-    throw new QuorateError('usage', `the snapshot has an auto-unseal seal (${seal}), and cannot be opened without it`, {
-      hint: "Copy the seal stanza from a server's configuration into a file, and name that with --seal-config FILE.",
+    throw new QuorateError('usage', `the snapshot uses auto-unseal (${seal}), and cannot be opened without that seal`, {
+      hint: "Copy the seal stanza from a server's configuration into a file, and pass that with --seal-config FILE.",
     });
   }
   const path = resolve(scriptFolder, file);
   const { entries } = parseHcl(await readText(path, undefined, { exactly: true }), path);
   const others = entries.filter(({ keys: [key = ''] }) => !SEAL_SETTINGS.test(key));
   if (others.length === 0 && entries.some(({ keys }) => keys[0] === 'seal')) return;
-  throw new QuorateError('document-invalid', `${path} must hold a seal stanza, and nothing but the seal's settings`, {
+  throw new QuorateError('document-invalid', `${path} must contain a seal stanza, and only seal settings`, {
     faults: others.map(({ line }) => ({
-      message: 'not a setting of the seal',
+      message: 'not a seal setting',
       ...(line === undefined ? {} : { line }),
     })),
-    hint: 'Keep seal, plugin and plugin_directory. With the rest, the temporary server would use the real storage.',
+    hint: 'Keep only seal, plugin and plugin_directory. Other settings could make the temporary server use the real storage.',
   });
 }
 

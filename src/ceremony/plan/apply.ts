@@ -51,8 +51,8 @@ async function look(run: Run, session: Session, one: Action & { action: 'read' }
   // The names only: values may be secrets.
   await run.record({ event: 'check', code: 'plan-read', ok, finding: `${title}: found ${names}`.slice(0, 390) });
   if (ok) return;
-  throw new QuorateError('server-response', `${title}: what is there is not what the plan expects`, {
-    hint: 'Nothing after it was done. Review the plan against the server.',
+  throw new QuorateError('server-response', `${title}: the server's data does not match what the plan expects`, {
+    hint: 'No later action was applied. Review the plan against the server.',
   });
 }
 
@@ -64,7 +64,7 @@ async function remove(run: Run, session: Session, path: string): Promise<void> {
     return undefined;
   });
   if (reply !== undefined && reply.status >= 300 && reply.status !== 404) {
-    throw new QuorateError('server-error', `the server answered DELETE ${path} with ${reply.status}`);
+    throw new QuorateError('server-error', `DELETE ${path} failed with status ${reply.status}`);
   }
   const look = (): Promise<unknown> =>
     session.read(path, { signal: run.signal }).catch((error: unknown) => {

@@ -28,7 +28,7 @@ export async function planFindings(
   const findings: Finding[] = [];
   for (const [index, one] of plan.entries()) {
     if (isDone(index)) {
-      findings.push(passed('plan', printable(`${actionTitle(one, index)}: done before`)));
+      findings.push(passed('plan', printable(`${actionTitle(one, index)}: already applied`)));
       continue;
     }
     const there = await lookAt(session, one);
@@ -42,7 +42,7 @@ export async function planFindings(
       code: 'plan',
       severity: ok ? 'ok' : 'error',
       message: printable(title),
-      ...(ok ? {} : { fix: 'The plan would fail there, after people gave their shares. Correct it, or the server.' }),
+      ...(ok ? {} : { fix: 'This action would fail after the shares were submitted. Correct the plan or the server.' }),
     });
     for (const line of lines) findings.push(passed('plan', printable(`    ${line}`)));
   }
@@ -52,8 +52,8 @@ export async function planFindings(
 /** Why an action must fail, by what is there now. */
 function contradiction(one: Action, there: There): string | undefined {
   if (one.action === 'read' && one.expect !== undefined) {
-    if (there.kind === 'absent') return 'not there, and expected';
-    if (there.kind === 'there' && !holds(one.expect, there.fields)) return 'there, and not as expected';
+    if (there.kind === 'absent') return 'expected, but does not exist';
+    if (there.kind === 'there' && !holds(one.expect, there.fields)) return 'exists, but not as expected';
   }
   const enables = one.action === 'write' && /^sys\/(auth|mounts|audit)\/(?!.*\/tune$)/.test(one.path);
   if (!enables || there.kind !== 'there') return undefined;
@@ -62,7 +62,7 @@ function contradiction(one: Action, there: There): string | undefined {
   );
   return different.length === 0
     ? undefined
-    : `enabled already, with another ${different.join(', ')}: the path is in use`;
+    : `already enabled with a different ${different.join(', ')}: the path is in use`;
 }
 
 /** Whether what was expected is there; more may be. */
@@ -83,19 +83,19 @@ async function lookAt(session: Session, { path }: Action): Promise<There> {
 }
 
 function describe(one: Action, there: There): readonly string[] {
-  const state = there.kind === 'there' ? 'there' : there.kind === 'absent' ? 'not there' : 'not readable before';
-  if (one.action === 'delete') return [there.kind === 'there' ? 'there, will be gone' : state];
+  const state = there.kind === 'there' ? 'exists' : there.kind === 'absent' ? 'does not exist' : 'cannot be read in advance';
+  if (one.action === 'delete') return [there.kind === 'there' ? 'exists, will be deleted' : state];
   if (one.action === 'read') {
     if (there.kind !== 'there') return [state];
-    if (one.expect === undefined) return [`there (${Object.keys(there.fields).sort().join(', ')})`];
-    return [holds(one.expect, there.fields) ? 'there, as expected' : 'there, and not as expected'];
+    if (one.expect === undefined) return [`exists (${Object.keys(there.fields).sort().join(', ')})`];
+    return [holds(one.expect, there.fields) ? 'exists, as expected' : 'exists, but not as expected'];
   }
   if (there.kind !== 'there') {
     const all = Object.entries(one.data).flatMap(([key, value]) => asAdded(key, value));
     return [there.kind === 'absent' ? 'new' : state, ...capped(all)];
   }
   const different = Object.entries(one.data).filter(([key, value]) => !sameField(key, value, there.fields));
-  if (different.length === 0) return ['there already, as written'];
+  if (different.length === 0) return ['no change'];
   const may = showsValues(one.path);
   return [
     `changes ${different.map(([key]) => key).join(', ')}`,
@@ -110,7 +110,7 @@ function asChanged(
   mayShow: boolean,
 ): readonly string[] {
   if (!(key in fields)) return asAdded(key, value);
-  if (!mayShow) return [`- ${key}: (as it is now, not shown)`, ...asAdded(key, value)];
+  if (!mayShow) return [`- ${key}: (current value not shown)`, ...asAdded(key, value)];
   const before = text(fields[key]);
   const after = text(value);
   if (!before.includes('\n') && !after.includes('\n')) return [`- ${key}: ${before}`, `+ ${key}: ${after}`];

@@ -30,7 +30,7 @@ export async function lacks(session: Session, plan: Plan, index: number): Promis
   const above = mountAbove(before, one.path);
   if (above?.one.action === 'write') return undefined;
   if (above !== undefined) {
-    return one.action === 'write' ? `${actionTitle(above.one, above.index)} takes away what it needs` : undefined;
+    return one.action === 'write' ? `${actionTitle(above.one, above.index)} removes the mount that this action needs` : undefined;
   }
   if (one.path.startsWith('sys/audit/') && one.action !== 'delete') return lacksAudit(session, one);
   if (one.path.startsWith('sys/namespaces/') && (await isFreeVault(session))) {
@@ -80,7 +80,7 @@ async function lacksAudit(session: Session, one: Action): Promise<string | undef
   if (one.action !== 'write') return undefined;
   const { flavour } = await session.peer.sealStatus();
   return flavour === 'openbao'
-    ? 'OpenBao takes audit devices from its configuration, unless unsafe_allow_api_audit_creation is set there'
+    ? 'OpenBao enables audit devices only from its configuration, unless unsafe_allow_api_audit_creation is set there'
     : undefined;
 }
 
@@ -91,11 +91,11 @@ function refusesMethod(one: Action, { status, body }: Reply): string | undefined
   // A versioned engine has a route for all that is written as to the one without versions.
   if (routes.length === 1 && routes[0]?.[0] === '/^.*$') {
     const [mount = '', ...rest] = one.path.split('/');
-    return `${mount}/ keeps versions: the path is ${mount}/data/${rest.join('/')}`;
+    return `${mount}/ is a KV version 2 engine: use the path ${mount}/data/${rest.join('/')}`;
   }
   const methods = new Set(routes.flatMap(([, route]) => Object.keys(route)));
   const known = ['get', 'post', 'delete'].some((method) => methods.has(method));
-  return !known || methods.has(METHOD[one.action]) ? undefined : `the path takes no ${one.action}`;
+  return !known || methods.has(METHOD[one.action]) ? undefined : `the path does not support ${one.action}`;
 }
 
 function mountOf(path: string): MountPath | undefined {

@@ -16,7 +16,7 @@ const action = v.variant('action', [
 ]);
 
 /** What is done with a root token, in this order, and nothing else. */
-export const plan = v.pipe(v.array(action), v.minLength(1, 'a root token without a plan is of no use'));
+export const plan = v.pipe(v.array(action), v.minLength(1, 'the plan needs at least one action'));
 
 export type Action = v.InferOutput<typeof action>;
 export type Plan = v.InferOutput<typeof plan>;
@@ -26,7 +26,7 @@ export function planFaults(actions: Plan): string[] {
   const written = actions.flatMap((one) => (one.action === 'write' ? [one.path] : []));
   return [...new Set(written)]
     .filter((one) => written.indexOf(one) !== written.lastIndexOf(one))
-    .map((one) => `plan: ${one} is written twice; the last one would win`);
+    .map((one) => `plan: ${one} is written twice; the later write would overwrite the earlier one`);
 }
 
 /** `2 write sys/policies/acl/app`, as it stands in the record and on screens. */

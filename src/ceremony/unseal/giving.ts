@@ -24,7 +24,7 @@ export async function giveToPeer(run: Run, target: Target, given: Given): Promis
     target.state = 'away';
     target.why = error.message;
     if (error instanceof SealFailure) target.cause = 'seal-failure';
-    run.people.say(`  ${named(unseal.peer, error.message)}. The others go on.`);
+    run.people.say(`  ${named(unseal.peer, error.message)}. Continuing with the other peers.`);
     return false;
   }
   target.why = undefined;
@@ -41,11 +41,11 @@ export async function giveToPeer(run: Run, target: Target, given: Given): Promis
       counted.clear();
       return true;
     case 'unclear':
-      run.people.say(`${named(unseal.peer, answer.why)}. That share was not counted there.`);
+      run.people.say(`${named(unseal.peer, answer.why)}. The share was not counted on that peer.`);
       break;
     case 'again':
       run.people.say(
-        `${unseal.peer} had ${admission.holder === undefined ? 'that' : `${admission.holder}'s`} share already.`,
+        `${unseal.peer} already had ${admission.holder === undefined ? 'that' : `${admission.holder}'s`} share.`,
       );
       counted.set(share.x, admission);
       break;
@@ -58,13 +58,13 @@ export async function giveToPeer(run: Run, target: Target, given: Given): Promis
 
 async function recordReset(run: Run, { unseal, counted }: Target): Promise<void> {
   counted.clear();
-  const text = `the unseal attempt on ${unseal.peer} was reset by somebody else or by a restart`;
-  run.people.say(`${text}; shares already given to it must be given again.`);
+  const text = `the unseal attempt on ${unseal.peer} was reset by another client or by a restart`;
+  run.people.say(`${text}; its shares must be submitted again.`);
   await run.record({
     event: 'exception',
-    expected: 'one unseal attempt, one nonce',
+    expected: 'a single unseal attempt, with an unchanged nonce',
     happened: text,
-    decision: 'counted from zero',
+    decision: 'unseal progress restarted from zero',
     by: 'quorate',
   });
 }

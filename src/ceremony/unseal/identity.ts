@@ -39,11 +39,11 @@ export async function assertOneCluster(run: Run, peers: readonly Peer[], expecte
   const list = [...ids].map(([id, names]) => `${id} (${names.join(', ')})`).join('; ');
   if (ids.size > 1) {
     throw new QuorateError('cluster-mismatch', `the peers belong to ${ids.size} clusters: ${list}`, {
-      hint: 'Two were initialised separately. Keep the right one, wipe the storage of the others and let them join it.',
+      hint: 'They were initialised separately. Keep the correct cluster, wipe the storage of the other peers, and let them join it.',
     });
   }
   if (expected !== undefined && ids.size === 1 && !ids.has(expected)) {
-    throw new QuorateError('cluster-mismatch', `the roster is of cluster ${expected}, the peers are of ${list}`, {
+    throw new QuorateError('cluster-mismatch', `the roster is for cluster ${expected}, but the peers belong to ${list}`, {
       hint: 'Check the addresses and the roster in quorate.yaml.',
     });
   }

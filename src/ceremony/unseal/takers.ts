@@ -45,7 +45,7 @@ export async function takersOf(
   const peer = wholeNamespace(run, namespace);
   try {
     const seal = await peer.sealStatus({ signal: run.signal });
-    if (!seal.initialised) return { sealed: [], away: [{ peer, why: 'there is no such namespace' }] };
+    if (!seal.initialised) return { sealed: [], away: [{ peer, why: 'the namespace does not exist' }] };
     return { sealed: seal.sealed ? [{ peer, seal }] : [], away: [] };
   } catch (error) {
     assertFault(error);
@@ -66,7 +66,7 @@ export async function waitForFollowers(run: Run, timeout: number): Promise<reado
   const isOver = (left: readonly PeerSurvey[]): boolean => left.every(({ state }) => state === 'unreachable');
   if (!isOver(behind)) {
     const names = behind.map(({ peer }) => peer.name).join(', ');
-    behind = await run.people.progress(`${names}: following the leader, which takes some seconds`, () =>
+    behind = await run.people.progress(`${names}: waiting for the namespace to unseal, which takes a few seconds`, () =>
       pollUntil(look, isOver, { timeoutMs: timeout, intervalMs: POLL, signal: run.signal }),
     );
   }
@@ -76,7 +76,7 @@ export async function waitForFollowers(run: Run, timeout: number): Promise<reado
 /** The namespace as if it were one peer: whichever leads answers for it, and takes the shares. */
 export function wholeNamespace(run: Pick<Run, 'cluster' | 'signal'>, namespace: string): Peer {
   const [first] = run.cluster.peers;
-  if (first === undefined) throw new QuorateError('bug', 'a cluster without peers');
+  if (first === undefined) throw new QuorateError('bug', 'the cluster has no peers');
   return {
     ...first,
     name: namespace,

@@ -124,7 +124,7 @@ function questionOf(run: Run, targets: readonly Target[], waiting: readonly Targ
 
 function acceptedLine({ share, admission }: Given): string {
   const { holder, generation } = admission;
-  if (holder === undefined) return `accepted: a share with x ${share.x}, which no roster knows`;
+  if (holder === undefined) return `accepted: a share with x ${share.x}, which is not in any roster`;
   return `accepted from ${holder} (share ${share.x}, generation ${generation})`;
 }
 
@@ -158,8 +158,8 @@ async function settleEarlierProgress(run: Run, target: Target): Promise<void> {
   const choice = await run.people.foreignProgress(unseal.peer, unseal.seal);
   await run.record({
     event: 'exception',
-    expected: `no unseal attempt under way on ${unseal.peer}`,
-    happened: `${outOf(progress, threshold)} was given before this ceremony`,
+    expected: `no unseal attempt in progress on ${unseal.peer}`,
+    happened: `unseal progress was already ${outOf(progress, threshold)} before this ceremony`,
     decision: choice,
     by: 'administrator',
   });

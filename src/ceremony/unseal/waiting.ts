@@ -15,7 +15,7 @@ const UNANSWERED_TIMEOUT = 15_000;
  * The diagnosis of a joining peer that does not unseal. Given again, the right shares would be refused as wrong (OpenBao
  * 2.7.2). After a mere restart, the peer never answers its last share (OpenBao 2.7.2, Vault 2.0.1).
  */
-export const JOIN_STALLED = `had its shares and is still sealed after ${JOIN_TIMEOUT / 1000} s. Check its log, and that the active node can reach its cluster port (usually 8201). A new peer must then start again with an empty data folder`;
+export const JOIN_STALLED = `received its shares but is still sealed after ${JOIN_TIMEOUT / 1000} s. Check its log, and that the active node can reach its cluster port (usually 8201). A new peer must then start again with an empty data folder`;
 
 /** Asks a peer again that was away. @returns whether it is there, sealed, and needs its shares from the start. */
 export async function lookAgain(run: Run, target: Target, wants: Wants = () => undefined): Promise<boolean> {
@@ -46,8 +46,8 @@ export async function lookAgain(run: Run, target: Target, wants: Wants = () => u
   target.otherShares = undefined;
   target.unseal.seal = seal;
   target.state = seal.sealed ? 'sealed' : 'unsealed';
-  const how = !seal.sealed ? 'unsealed' : same ? 'and has kept its shares' : 'and needs its shares from the start';
-  run.people.say(`${target.peer.name} is there now, ${how}.`);
+  const how = !seal.sealed ? 'unsealed' : same ? 'and has kept its unseal progress' : 'and needs all shares again';
+  run.people.say(`${target.peer.name} is reachable now, ${how}.`);
   if (same) return false;
   target.counted.clear();
   return seal.sealed;
@@ -86,7 +86,7 @@ function settleOpening(run: Run, target: Target, seal: SealStatus | undefined): 
     target.state = 'sealed';
     target.counted.clear();
     run.people.say(
-      `${target.peer.name} did not open with these shares (its answer to the last one was lost); it counts from zero.`,
+      `${target.peer.name} did not unseal with these shares (its last response was lost); its progress restarts from zero.`,
     );
   }
 }
@@ -99,7 +99,7 @@ export async function waitUntilJoined(run: Run, targets: readonly Target[]): Pro
         const seal = await pollSeal(run, target.peer, JOIN_TIMEOUT, (one) => one.initialised);
         if (seal === undefined) {
           target.state = 'away';
-          target.why = `has not joined after ${JOIN_TIMEOUT / 1000} s; does its configuration name the others (retry_join)?`;
+          target.why = `has not joined after ${JOIN_TIMEOUT / 1000} s; check retry_join in its configuration`;
           return;
         }
         target.unseal.seal = seal;

@@ -50,7 +50,7 @@ it('shows the role in ceremony check, and warns of a remote init whose script do
   };
   expect(await check(true)).toContain('the ticket role and policy quorate-custodian, the policy ceremony-remote');
   expect(await check(false)).not.toMatch(/ticket/);
-  expect(await check(undefined)).toContain('will lack tickets');
+  expect(await check(undefined)).toContain('cannot issue tickets');
 
   // The script names no SSH keys, so no custodian could sign for a share.
   const remote = await quorate(['init', 'init.yaml', '--remote', 'handover'], { cwd });

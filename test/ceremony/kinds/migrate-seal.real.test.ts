@@ -120,7 +120,7 @@ describe('migrate-seal on three peers', () => {
       onShare: () => (told.length === 2 ? Promise.reject(new Error('killed')) : Promise.resolve(undefined)),
       onAct: async (say) => {
         told.push(/server of (\S+?)[.,]/.exec(say)?.[1]);
-        await administer(told.length === 1 ? say.replace('Put', 'Have').replace(/, and the old.*?(?= into)/, '') : say);
+        await administer(told.length === 1 ? say.replace(/, and the old.*?(?= in the server)/, '') : say);
         if (told.length === 4) throw new Error('killed');
       },
     });
@@ -154,7 +154,7 @@ describe('migrate-seal on three peers', () => {
           () => false,
         );
         if (!(await started))
-          await administer(`Have the ${AUTO_SEAL} stanza with disabled = "true" in the server of ${name}.`);
+          await administer(`Put the ${AUTO_SEAL} stanza with disabled = "true" in the server of ${name}.`);
       },
     });
     await ceremony.start();

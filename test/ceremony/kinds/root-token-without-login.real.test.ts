@@ -126,7 +126,7 @@ it('creates a login without any token, with the setting that the error names', a
   const verified = await quorateHere(['ceremony', 'verify', record.folder, ...logs], { cwd: folder });
   expect(verified.stdout).toMatch(/ok +audit log +all \d+ calls are in the logs/);
   const notes = (await notesOf(record.folder)).join('\n');
-  expect(notes).toContain('Not checked without a login');
+  expect(notes).toContain('Not checked without authentication');
   expect(notes).toContain('without the ceremony lock');
   expect(notes).not.toContain('void attempt');
   expect(notes.includes('Once a login works, remove')).toBe(SERVER !== 'vault-1.21');
@@ -154,7 +154,7 @@ it('changes nothing, and revokes the token, where the server is not as the plan 
   await writeScript(writePolicy('unfit'), { action: 'read', path: 'sys/auth/approle', expect: { type: 'ldap' } });
   const ended = await run(COMMAND);
   expect([errorCode(ended), await hasPolicy('unfit')]).toEqual(['preflight-failed', false]);
-  expect(unwrap(ended.stderr)).not.toContain('may be alive');
+  expect(unwrap(ended.stderr)).not.toContain('may still be valid');
   await expectNothingLeft();
 });
 
@@ -185,7 +185,7 @@ it('revokes a root token that was lost in a crash with the next one', async () =
 
   const { folder: record } = await lastRecord(folder);
   const nobody = await quorateHere(['ceremony', 'resume', record], { cwd: folder, env: { HOME: folder } });
-  expect(unwrap(nobody.stderr)).toContain('A root token of this ceremony may be alive');
+  expect(unwrap(nobody.stderr)).toContain('A root token from this ceremony may still be valid');
   const resumed = await run(['ceremony', 'resume', record]);
   expect([resumed.status, await hasPolicy('crashed')], resumed.stderr).toEqual([0, true]);
   await expectNothingLeft();
@@ -198,7 +198,7 @@ it('takes the shares of remote custodians where they need no tickets', async () 
   await writeFile(join(apart.desk, 'plan.yaml'), JSON.stringify([writePolicy('remote')]));
   const terminal = administrate(apart, 'root-token', '--plan', 'plan.yaml');
   if (SERVER === 'openbao') {
-    expect(await answerUntilExit(terminal, [], 2)).toContain('Leave out --remote');
+    expect(await answerUntilExit(terminal, [], 2)).toContain('Omit --remote');
     return;
   }
   const invited = await invitationTo(apart, 'use');

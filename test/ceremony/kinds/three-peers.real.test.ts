@@ -229,7 +229,7 @@ describe('a seal of three peers', () => {
     const ceremony = await prepare({ script: SEAL, peers: peersOf(live.cluster, proxy), people: { act: restart } });
     const { folder, signers } = await ceremony.start();
     // Whether the last standby of Vault has to be restarted depends on its election. It is announced in any case.
-    expect((await notesOf(folder)).some((text) => text.includes('by hand'))).toBe(FLAVOUR === 'vault');
+    expect((await notesOf(folder)).some((text) => text.includes('manually when prompted'))).toBe(FLAVOUR === 'vault');
     expect(signers).toHaveLength(2);
     expect(await standings(live)).toEqual([SEALED, SEALED, SEALED]);
     expect(await faultsOf(folder)).toEqual([]);
@@ -263,7 +263,7 @@ describe('a seal of three peers', () => {
       });
       const { folder } = await (await prepare({ script: SEAL, setting, people: { act: restart } })).start();
       const asked = (await eventsOf(folder)).flatMap((one) => (one.event === 'people' ? [one.say] : []));
-      expect(asked).toEqual([expect.stringMatching(/^Restart the server of peer-1, by hand/)]);
+      expect(asked).toEqual([expect.stringMatching(/^Restart the server of peer-1, because Vault cannot seal a standby/)]);
       expect(await standings(live)).toEqual([SEALED, SEALED, SEALED]);
       await unsealAll(live);
     },

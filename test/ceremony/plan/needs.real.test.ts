@@ -46,10 +46,10 @@ describe(`a plan on ${SERVER}`, () => {
       ['no auth method is enabled', [read('sys/auth/github', { type: 'github' })]],
       ['no secrets engine is enabled', [write('sys/mounts/nowhere/tune', { description: 'x' })]],
       ['no secrets engine is enabled at nowhere/', [write('nowhere/roles/x')]],
-      ['keeps versions: the path is versioned/data/app', [write('versioned/app', { word: 'x' })]],
+      ['is a KV version 2 engine: use the path versioned/data/app', [write('versioned/app', { word: 'x' })]],
       ['has no such path', [write('transit/nonsense')]],
-      ['the path takes no delete', [remove('transit/keys/app/rotate')]],
-      ['takes away what it needs', [remove('sys/auth/userpass'), write('auth/userpass/users/bo')]],
+      ['the path does not support delete', [remove('transit/keys/app/rotate')]],
+      ['removes the mount that this action needs', [remove('sys/auth/userpass'), write('auth/userpass/users/bo')]],
     ] as const)('must fail: %s', async (why, plan) => {
       expect(await faults(...plan)).toEqual([expect.stringContaining(why)]);
     });
@@ -74,7 +74,7 @@ describe(`a plan on ${SERVER}`, () => {
       const [audit, namespace] = [write('sys/audit/file', { type: 'file' }), write('sys/namespaces/team')];
       expect(await faults(audit, namespace)).toEqual([
         expect.stringContaining(
-          FLAVOUR === 'openbao' ? 'takes audit devices from its configuration' : 'namespaces need',
+          FLAVOUR === 'openbao' ? 'enables audit devices only from its configuration' : 'namespaces need',
         ),
       ]);
     });

@@ -148,6 +148,6 @@ describe('a share for one sealed peer', () => {
     one.server.fault = 'dead';
     expect(await one.give('01')).toBe(false);
     expect(one.target).toMatchObject({ state: 'away', why: 'vault-1 does not answer' });
-    expect(one.said.join()).toContain('The others go on');
+    expect(one.said.join()).toContain('Continuing with the other peers');
   });
 });

@@ -23,7 +23,7 @@ export function writesStep(script: InitScript, root: RootAccess, known: KnownPas
     ticketWrites.length === 0 ? '' : `, the ticket role and policy ${TICKET_ROLE}, the policy ${REMOTE_POLICY}`;
   return {
     id: 'writes',
-    title: `${count} reviewed writes${tickets}${login === undefined ? '' : `, and the ceremony login (${login.method})`}`,
+    title: `apply ${count} reviewed writes${tickets}${login === undefined ? '' : `, and create the ceremony's ${login.method} credentials`}`,
     who: 'administrator',
     // Each write is compared with the server before it is made, so that doing this step again is safe.
     done: (run) => root.finished(run),
@@ -39,7 +39,7 @@ export function writesStep(script: InitScript, root: RootAccess, known: KnownPas
 export function auditStep(script: InitScript, root: RootAccess): Step {
   return {
     id: 'audit',
-    title: script.audit === 'required' ? 'an audit device works' : 'audit is not required by this script',
+    title: script.audit === 'required' ? 'verify that an audit device works' : 'check audit devices (not required by this script)',
     who: 'administrator',
     done: (run) => root.finished(run),
     async run(run) {
@@ -54,12 +54,12 @@ export function auditStep(script: InitScript, root: RootAccess): Step {
         finding:
           missing === 'no audit device'
             ? fault
-            : `audit devices that answer: ${Object.keys(hashes).join(', ') || 'none'}`,
+            : `working audit devices: ${Object.keys(hashes).join(', ') || 'none'}`,
       });
       if (ok) return;
       throw new QuorateError('preflight-failed', fault, {
         hint:
-          'OpenBao: add an audit stanza, the same on every peer, and have each read it (kill -HUP). HashiCorp Vault: ' +
+          'OpenBao: add the same audit stanza on every peer, and reload each (kill -HUP). HashiCorp Vault: run ' +
           'vault audit enable, with the root token that gpg decrypts from issued/root-token.pgp. Then resume.',
       });
     },
@@ -70,16 +70,16 @@ export function auditStep(script: InitScript, root: RootAccess): Step {
 export function wayBackStep(script: InitScript, root: RootAccess, known: KnownPassword): Step {
   return {
     id: 'way-back',
-    title: 'the ceremony login starts, and cancels, a root key rotation and a root token generation',
+    title: 'verify that the ceremony credentials can start and cancel a key rotation and a root token generation',
     who: 'administrator',
     done: (run) => root.finished(run),
     async run(run) {
       const login = script['ceremony-login'];
       if (login === undefined) {
-        throw new QuorateError('no-way-back', 'the script names no ceremony-login, so the root token stays', {
+        throw new QuorateError('no-way-back', 'the script has no ceremony-login, so the root token was not revoked', {
           hint:
-            'Without a login that can start a rotation, nobody gets in any more once the root token is gone. ' +
-            'Start from `quorate ceremony new init`, whose script has one. The root token lies encrypted in issued/.',
+            'Revoking it without credentials that can start a rotation would lock you out. ' +
+            'Generate a script that has a ceremony-login with `quorate ceremony new init`. The encrypted root token is in issued/.',
         });
       }
       const session = await loginAs(run, login, known);
@@ -98,7 +98,7 @@ export function wayBackStep(script: InitScript, root: RootAccess, known: KnownPa
 export function revokeStep(script: InitScript, root: RootAccess, known: KnownPassword): Step {
   return {
     id: 'revoke',
-    title: 'the root token is revoked, and its absence proved',
+    title: 'revoke the root token, and verify that it is invalid',
     who: 'administrator',
     done: (run) => revoked(run) && counted(run),
     async run(run) {
@@ -111,13 +111,13 @@ export function revokeStep(script: InitScript, root: RootAccess, known: KnownPas
 
 async function revoke(run: Run, root: RootAccess): Promise<void> {
   if (!wayBackProved(run.events)) {
-    throw new QuorateError('no-way-back', 'no login has been shown to work without the root token, so it stays');
+    throw new QuorateError('no-way-back', 'the root token was not revoked, because access without it has not been verified');
   }
   if (await root.gone(run)) {
     await run.record({
       event: 'token.revoked',
       accessor: 'unknown',
-      proof: 'GET auth/token/lookup-self answered 403 when the ceremony was resumed',
+      proof: 'GET auth/token/lookup-self returned 403 when the ceremony was resumed',
     });
     return;
   }
@@ -139,13 +139,13 @@ async function countRoots(run: Run, login: CeremonyLogin, known: KnownPassword):
       ok: roots === 0,
       finding:
         roots === undefined
-          ? 'the ceremony login may not list accessors, so root tokens were not counted'
-          : `${roots} root tokens are left`,
+          ? 'root tokens were not counted: the ceremony token is not permitted to list accessors'
+          : `${roots} root tokens remain`,
       facts: { left: roots ?? null },
     });
     if (roots !== undefined && roots > 0) {
-      throw new QuorateError('server-error', `${roots} other root tokens are alive`, {
-        hint: 'Find them by LIST auth/token/accessors, revoke them by accessor, and resume the ceremony.',
+      throw new QuorateError('server-error', `${roots} other root tokens are still valid`, {
+        hint: 'Find them with LIST auth/token/accessors, revoke them by accessor, and resume the ceremony.',
       });
     }
   } finally {

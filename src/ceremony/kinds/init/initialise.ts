@@ -10,7 +10,7 @@ import { type InitScript, ROOT_TOKEN } from './script.ts';
 import { pollUntil } from '../../../core/retry.ts';
 
 const REPLY_FILE = 'init-reply.json';
-const SHARES_KNOWN = 'Treat all shares of this init as known to others: wipe the storage and start over.';
+const SHARES_KNOWN = 'Treat all shares of this init as compromised: wipe the storage and start over.';
 /** Milliseconds. The shares come once: whoever gives up on a slow server loses them. */
 export const INIT_TIMEOUT = 300_000;
 const APPEARS = 3000;
@@ -37,7 +37,7 @@ export async function readRootToken(script: InitScript, run: Pick<Run, 'folder'>
 export function initialiseStep(script: InitScript, keys: ScriptKeys): Step {
   return {
     id: 'initialise',
-    title: `${script.namespace === undefined ? 'initialise one peer' : `create the namespace ${script.namespace}`} with ${script.shares} shares, threshold ${script.threshold}, ${script['insecure-plain-shares'] ? 'all IN CLEAR, for a lab' : 'each encrypted to its custodian'}`,
+    title: `${script.namespace === undefined ? 'initialise one peer' : `create the namespace ${script.namespace}`} with ${script.shares} key shares, threshold ${script.threshold}, ${script['insecure-plain-shares'] ? 'all IN PLAINTEXT, for testing only' : 'each encrypted to its custodian'}`,
     who: 'administrator',
 
     async done(run) {
@@ -49,8 +49,8 @@ export function initialiseStep(script: InitScript, keys: ScriptKeys): Step {
       if (!initialised) {
         const what =
           peer.namespace === '' ? `${peer.name} is not initialised` : `there is no namespace ${peer.namespace}`;
-        throw new QuorateError('ceremony-interrupted', `${what}, but this ceremony has shares for it`, {
-          hint: 'It was wiped since. Start a new ceremony in a new folder.',
+        throw new QuorateError('ceremony-interrupted', `${what}, but this ceremony has already issued shares for it`, {
+          hint: 'Its data has been wiped since then. Start a new ceremony in a new folder.',
         });
       }
       await issueFiles(run, script, parseReply(reply));
@@ -106,8 +106,8 @@ async function issueFiles(
   reply: { shares: readonly string[]; rootToken: string },
 ): Promise<void> {
   if (reply.shares.length !== script.shares) {
-    throw new QuorateError('server-response', `asked for ${script.shares} shares, got ${reply.shares.length}`, {
-      hint: `Nothing was unsealed yet. The reply is in ${REPLY_FILE}. ${wipe(run.cluster.namespace)}`,
+    throw new QuorateError('server-response', `requested ${script.shares} shares, but the server returned ${reply.shares.length}`, {
+      hint: `Nothing was unsealed yet. The response is in ${REPLY_FILE}. ${wipe(run.cluster.namespace)}`,
     });
   }
   const plain = script['insecure-plain-shares'];
@@ -135,8 +135,8 @@ async function issueFiles(
   await run.record({
     event: 'exception',
     expected: 'shares and root token leave the server encrypted to their holders',
-    happened: 'they were issued in clear, and lie in issued/',
-    decision: 'the script asks for insecure-plain-shares',
+    happened: 'they were issued in plaintext, and are stored in issued/',
+    decision: 'the script sets insecure-plain-shares',
     by: 'the script',
   });
 }
@@ -156,8 +156,8 @@ function parseReply(bytes: Uint8Array): { shares: readonly string[]; rootToken: 
     if (!Array.isArray(shares) || typeof rootToken !== 'string') throw new Error();
     return { shares: shares.map(String), rootToken };
   } catch {
-    throw new QuorateError('ceremony-interrupted', `${REPLY_FILE} is not a whole reply to an init`, {
-      hint: 'The shares are lost. Nothing depends on them yet: wipe what was made, and start over in a new folder.',
+    throw new QuorateError('ceremony-interrupted', `${REPLY_FILE} is not a complete init response`, {
+      hint: 'The shares are lost, but no data depends on them yet: wipe the new cluster or namespace, and start over in a new folder.',
     });
   }
 }
@@ -166,23 +166,23 @@ function parseReply(bytes: Uint8Array): { shares: readonly string[]; rootToken: 
 function wipe(namespace = ''): string {
   if (namespace === '') {
     return (
-      'Its shares exist nowhere, and the cluster holds no data yet: stop all peers, wipe their storage, start them and ' +
-      'run the ceremony again from its start, in a new folder.'
+      'The shares are lost, but the cluster holds no data yet. Stop all peers, wipe their storage, start them and ' +
+      'run the ceremony again in a new folder.'
     );
   }
   const [parent, child] = [namespace.replace(/\/?[^/]*$/, ''), namespace.replace(/^.*\//, '')];
   return (
-    'Its shares exist nowhere, and it is empty. With a login that has sudo there, delete it by ' +
+    'The shares are lost, but the namespace is empty. With a token that has sudo there, delete it with ' +
     `\`bao namespace delete-sealed${parent === '' ? '' : ` -namespace=${parent}`} ${child}\`. Then resume the ceremony, ` +
     'which creates it again.'
   );
 }
 
 function replyLost({ name, namespace }: Peer, why = ''): QuorateError {
-  const what = namespace === '' ? `${name} may have been initialised` : `the namespace ${namespace} is there`;
+  const what = namespace === '' ? `${name} may have been initialised` : `the namespace ${namespace} exists`;
   return new QuorateError(
     'init-reply-lost',
-    `${what}, and the reply with the shares never came${why === '' ? '' : ` (${why})`}`,
+    `${what}, but the response with the shares was not received${why === '' ? '' : ` (${why})`}`,
     { hint: wipe(namespace) },
   );
 }
@@ -207,14 +207,14 @@ async function whatIsLeft(peer: Peer, error: unknown): Promise<unknown> {
   const initialised = await appears(peer);
   if (lost && initialised === false) {
     const what = peer.namespace === '' ? peer.name : peer.namespace;
-    return new QuorateError('init-reply-lost', `the init of ${what} was cut short, and it is not initialised`, {
-      hint: 'Resume the ceremony: it asks the peer again before it repeats anything.',
+    return new QuorateError('init-reply-lost', `the init of ${what} was interrupted, and it is not initialised`, {
+      hint: "Resume the ceremony: it checks the peer's state before retrying.",
     });
   }
   if (lost) return replyLost(peer, error.message);
   if (initialised !== true) return error;
-  return new QuorateError('init-reply-lost', `${error.message}. It counts as initialised all the same`, {
-    hint: `Fix what it says first. ${wipe(peer.namespace)}`,
+  return new QuorateError('init-reply-lost', `${error.message}. Despite this error, it is now initialised`, {
+    hint: `Fix this error first. ${wipe(peer.namespace)}`,
   });
 }
 
@@ -224,12 +224,12 @@ async function reopenEmpty(path: string): ReturnType<typeof createExclusive> {
   const { size } = await handle.stat();
   if (size === 0) return handle;
   await handle.close();
-  throw new QuorateError('file-exists', `${path} holds a reply already`);
+  throw new QuorateError('file-exists', `${path} already contains an init response`);
 }
 
 function firstPeer(run: Run): Peer {
   const [peer] = run.cluster.peers;
-  if (peer === undefined) throw new QuorateError('bug', 'a cluster without peers');
+  if (peer === undefined) throw new QuorateError('bug', 'the cluster has no peers');
   return peer;
 }
 

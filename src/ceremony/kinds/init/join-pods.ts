@@ -39,7 +39,7 @@ export async function joinEmptyPods(run: Run, peers: readonly Peer[] = run.clust
       assertFault(error);
       failures.push(error);
     });
-    if (hasJoined === true) await note(run, `${peer.name} was told to join ${active.peer.name}.`);
+    if (hasJoined === true) await note(run, `Sent ${peer.name} a request to join ${active.peer.name}.`);
   }
   return { isComplete: failures.length === 0 && empty.length === pending.length, failures };
 }

@@ -26,7 +26,7 @@ export class KnownPassword {
 
   /** A copy, which the caller wipes. */
   async get(run: Pick<Run, 'people'>, username: string): Promise<Secret> {
-    this.#password ??= await run.people.password(`Password of the ceremony login ${username}`);
+    this.#password ??= await run.people.password(`Password of the ceremony user ${username}`);
     return this.#password.clone();
   }
 
@@ -47,8 +47,8 @@ export async function makeLogin(run: Run, root: Session, login: CeremonyLogin, k
     else await makeUser(run, root, login, known);
   } catch (error) {
     if (!isQuorateError(error, 'server-error')) throw error;
-    throw new QuorateError('no-way-back', `the ceremony login could not be made: ${error.message}`, {
-      hint: `Does a first-write enable ${login.method} at auth/${login.mount}? Enable it by the root token, and resume.`,
+    throw new QuorateError('no-way-back', `cannot create the ceremony credentials: ${error.message}`, {
+      hint: `Check that first-writes enables ${login.method} at auth/${login.mount}. If not, enable it with the root token, and resume.`,
     });
   }
 }
@@ -74,15 +74,15 @@ async function loginOnce(run: Run, login: CeremonyLogin, known: KnownPassword): 
   try {
     const { session, policies } = await loginAt(peer, path, body, { signal: run.signal }, ({ status }) => {
       known.forget();
-      return new QuorateError('no-way-back', `the ceremony login was refused (${status})`, {
-        hint: 'Check that first-writes enable its auth method. The root token was kept.',
+      return new QuorateError('no-way-back', `login with the ceremony credentials failed (${status})`, {
+        hint: 'Check that first-writes enables the auth method. The root token was not revoked.',
       });
     });
     const root = policies.includes('root');
     try {
       await run.record({ event: 'login', method: login.method, mount: login.mount, policies: [...policies], root });
       if (root)
-        throw new QuorateError('no-way-back', 'the ceremony login is root itself; it must have policies of its own');
+        throw new QuorateError('no-way-back', 'the ceremony credentials have the root policy; they must have dedicated policies instead');
       return session;
     } catch (error) {
       await session.request('POST', 'auth/token/revoke-self', {}).catch(() => undefined);
@@ -109,7 +109,7 @@ async function makeUser(
   known: KnownPassword,
 ): Promise<void> {
   const path = `auth/${login.mount}/users/${login.username}`;
-  const password = await run.people.newPassword(`New password of the ceremony login ${login.username}`);
+  const password = await run.people.newPassword(`New password of the ceremony user ${login.username}`);
   try {
     await root.write(path, { password, token_policies: login.policies, token_ttl: TOKEN_TTL }, { signal: run.signal });
     known.learn(password);

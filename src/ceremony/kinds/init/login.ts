@@ -6,7 +6,7 @@ import { readText } from '../../../core/files/files.ts';
 
 const name = v.pipe(
   v.string(),
-  v.regex(/^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/, 'letters, digits, dots, dashes'),
+  v.regex(/^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/, 'a name of letters, digits, dots and dashes'),
   v.check((text) => !looksSecret(text), 'this looks like a share or a token'),
 );
 const policies = v.pipe(v.array(name), v.minLength(1));

@@ -12,7 +12,7 @@ export function namespaceFaults(script: InitScript): readonly string[] {
   if (script.namespace === undefined) return [];
   return OF_CLUSTERS.filter((entry) => script[entry] !== undefined).map(
     (entry) =>
-      `${entry} is for a cluster: a namespace has no root token of its own, and logins of its parent reach into it`,
+      `${entry} cannot be combined with namespace: a namespace has no root token, and its parent's tokens work in it`,
   );
 }
 
@@ -26,7 +26,7 @@ export function innerWritesStep(script: InitScript): Step {
   const writes = script['first-writes'];
   return {
     id: 'writes',
-    title: `${writes.length} reviewed writes in the namespace, with the administrator's login`,
+    title: `apply ${writes.length} reviewed writes in the namespace, with the administrator's token`,
     who: 'administrator',
     // Each is compared with the server before it is made.
     done: () => false,

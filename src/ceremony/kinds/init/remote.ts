@@ -19,11 +19,11 @@ export function withRemotePolicy(script: InitScript, login: CeremonyLogin): Cere
 
 export function remoteFaults(script: InitScript): readonly string[] {
   if (script['remote-custodians'] === true && script.namespace !== undefined) {
-    return ['remote-custodians is for a cluster: its ticket role does not cover namespaces'];
+    return ['remote-custodians cannot be combined with namespace: its ticket role does not cover namespaces'];
   }
   return listTicketWrites(script)
     .filter(({ path }) => script['first-writes'].some((one) => one.path === path))
-    .map(({ path }) => `first-writes: remote-custodians writes ${path}; remove one of the two`);
+    .map(({ path }) => `first-writes: ${path} is also written by remote-custodians; remove one of the two`);
 }
 
 /** Custodians who are remote for the init will probably be remote for later ceremonies too. */
@@ -32,8 +32,8 @@ export function warnOfMissingTickets(script: InitScript, { remote }: PreflightRu
   return [
     notice(
       'tickets',
-      'The script does not set remote-custodians, so later remote rotations, drills and root tokens will lack tickets. ' +
-        'Set it to true, or to false if the custodians will have logins.',
+      'The script does not set remote-custodians, so later remote rotations, drills and root token generations cannot issue tickets. ' +
+        'Set it to true, or to false if the custodians will have their own credentials.',
     ),
   ];
 }

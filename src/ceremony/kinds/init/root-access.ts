@@ -32,7 +32,7 @@ export class RootAccess {
    */
   async session(run: Run): Promise<Session> {
     if (this.#session !== undefined) return this.#session;
-    if (this.#gone) throw new QuorateError('denied', 'the root token has been revoked already');
+    if (this.#gone) throw new QuorateError('denied', 'the root token has already been revoked');
     const peer = await activePeer(run);
     const message = await readRootToken(this.#script, run);
     const token = await run.people.decrypt('the root token', message, this.#script['root-token']?.pgp.fingerprint);
@@ -70,10 +70,10 @@ export class RootAccess {
   async finished(run: Run): Promise<boolean> {
     if (!(await this.gone(run))) return false;
     if (wayBackProved(run.events)) return true;
-    throw new QuorateError('no-way-back', 'the root token is gone, and no login has been shown to work in its place', {
+    throw new QuorateError('no-way-back', 'the root token is no longer valid, and access without it has not been verified', {
       hint:
-        'Somebody revoked it. The cluster holds nothing yet: stop all peers, wipe their storage, start them and ' +
-        'run the ceremony again from its start, in a new folder.',
+        'It was revoked outside this ceremony. The cluster holds no data yet: stop all peers, wipe their storage, start them and ' +
+        'run the ceremony again in a new folder.',
     });
   }
 

@@ -31,7 +31,7 @@ export function rosterOfProofs(
 export function rosterStep(script: InitScript): Step {
   return {
     id: 'roster',
-    title: 'write the roster: who holds which share, by fingerprint',
+    title: "write the roster, which lists each custodian and their share's fingerprint",
     who: 'administrator',
     async done(run) {
       const text = await ifThere(readText(join(run.folder, ROSTER_FILE)));
@@ -39,12 +39,12 @@ export function rosterStep(script: InitScript): Step {
       const roster = parseRoster(text, ROSTER_FILE);
       if (!run.events.some(({ event }) => event === 'roster')) return false;
       if (roster.shares.length === script.shares) return true;
-      throw new QuorateError('roster-invalid', `${ROSTER_FILE} does not hold ${script.shares} shares`);
+      throw new QuorateError('roster-invalid', `${ROSTER_FILE} does not list ${script.shares} shares`);
     },
     async run(run) {
       const [peer] = run.cluster.peers;
       const seal = await peer?.sealStatus({ signal: run.signal });
-      if (seal?.sealed !== false) throw new QuorateError('sealed', 'the first peer does not tell its cluster id');
+      if (seal?.sealed !== false) throw new QuorateError('sealed', 'cannot read the cluster id: the first peer is sealed');
       await keepRoster(run, rosterOfProofs(script, run, seal.recoverySeal, seal.clusterId));
     },
   };

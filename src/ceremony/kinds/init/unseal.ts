@@ -20,8 +20,8 @@ export function unsealStep(script: InitScript): Step {
     id: 'unseal',
     title:
       script.namespace === undefined
-        ? `${script.threshold} custodians unseal all peers; all show one cluster id`
-        : `${script.threshold} custodians unseal the namespace on the active peer; the others follow`,
+        ? `${script.threshold} custodians unseal all peers, which must report the same cluster id`
+        : `${script.threshold} custodians unseal the namespace on the active node; the standbys follow`,
     who: 'custodians',
     async done(run) {
       const surveys = await surveyCluster(run);
@@ -118,14 +118,14 @@ async function refuseApart(run: Run): Promise<void> {
   const names = apart.map(({ peer }) => peer.name).join(', ');
   throw new QuorateError(
     'cluster-mismatch',
-    `the shares of this init open ${first.peer.name} (cluster ${first.seal?.clusterId ?? 'unknown'}) and not ${names}`,
+    `the shares of this init unseal ${first.peer.name} (cluster ${first.seal?.clusterId ?? 'unknown'}) but not ${names}`,
     { hint: apartHint(names) },
   );
 }
 
 async function waitForAutoUnseal(run: Run): Promise<void> {
   const polling = { timeoutMs: JOIN_TIMEOUT, intervalMs: 500, signal: run.signal };
-  const surveys = await run.people.progress('waiting for the seal to open the peers', () =>
+  const surveys = await run.people.progress('waiting for the peers to auto-unseal', () =>
     pollUntil(
       () => surveyCluster(run),
       (found) => found.every(isOpen),
@@ -139,6 +139,6 @@ async function waitForAutoUnseal(run: Run): Promise<void> {
 
 function stillSealed(left: readonly { readonly peer: string; readonly why: string }[]): QuorateError {
   return new QuorateError('not-ready', left.map(({ peer, why }) => `${peer}: ${why}`).join('; '), {
-    hint: 'Fix what keeps the peer, then resume the ceremony.',
+    hint: "Fix the peer's problem, then resume the ceremony.",
   });
 }

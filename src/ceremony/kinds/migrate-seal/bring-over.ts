@@ -16,7 +16,7 @@ type Phase = 'before' | 'after';
 
 /** A peer wants the shares right after it was restarted, several times an hour, and for another call than unseal is. */
 export const NOT_REMOTE =
-  'a seal cannot be migrated with remote custodians: each peer takes their shares when it has just been restarted';
+  'a seal cannot be migrated with remote custodians: each peer needs their shares right after its restart';
 
 const ROUNDS = 6;
 const OPENS_WITHIN = 60_000;
@@ -59,7 +59,7 @@ export async function bringOver(run: Run, peer: Peer, options: BringOver): Promi
     opened = look.seal.migration;
   }
   throw new QuorateError('not-ready', `${peer.name}: ${describeLook(await lookAt(run, peer))}`, {
-    hint: `See the log of ${peer.name}. Leave the other peers as they are, and resume the ceremony.`,
+    hint: `Check the log of ${peer.name}. Do not change the other peers, and resume the ceremony.`,
   });
 }
 
@@ -93,16 +93,16 @@ export function instruction({ from, to }: MigrateSealScript, phase: Phase, peer:
   const old = `the ${other}${from} stanza with disabled = "true"`;
   if (phase === 'before') {
     const both = from === SHAMIR ? fresh : to === SHAMIR ? old : `${fresh}, and ${old}`;
-    return `Put ${both} into the configuration of the server of ${peer}. ${then}`;
+    return `Put ${both} in the server configuration of ${peer}. ${then}`;
   }
   const only =
     to === SHAMIR
-      ? `Take every seal stanza out of the configuration of the server of ${peer}.`
-      : `Have ${fresh}, and no other, in the configuration of the server of ${peer}.`;
+      ? `Remove every seal stanza from the server configuration of ${peer}.`
+      : `Keep only ${fresh} in the server configuration of ${peer}.`;
   const behind =
     from === to
-      ? ` Should it not open itself, because it has missed the migration: with ${old}.`
-      : ` Should it not start (no disabled seal in configuration): with ${old}.`;
+      ? ` If it does not auto-unseal because it missed the migration, also add ${old}.`
+      : ` If it fails to start ("no disabled seal in configuration"), also add ${old}.`;
   return `${only} ${then}${from === SHAMIR ? '' : behind}`;
 }
 
@@ -113,7 +113,7 @@ export function stanzaLines({ from, to, ...script }: MigrateSealScript, phase: P
   const isShared = from === to && /^[ \t]*plugin\b/m.test(script.stanza ?? '');
   const rest = isShared ? old?.replace(/^[^]*?(?=^[ \t]*seal\b)/m, '') : old;
   const lines = (type: string, text: string | undefined, extra: readonly string[]): string[] => {
-    const known = text?.trimEnd().split('\n') ?? [`seal "${type}" {`, '  # as it is', '}'];
+    const known = text?.trimEnd().split('\n') ?? [`seal "${type}" {`, '  # existing settings', '}'];
     const end = known.findLastIndex((one) => one.trim() === '}');
     return [...known.slice(0, end), ...extra, ...known.slice(end)].map((one) => `    ${one}`);
   };
@@ -135,7 +135,7 @@ async function openSealed(
     await waitUntilOpen(run, peer, script.to);
     return;
   }
-  if (run.remote !== undefined) throw new QuorateError('usage', NOT_REMOTE, { hint: 'Resume it without --remote.' });
+  if (run.remote !== undefined) throw new QuorateError('usage', NOT_REMOTE, { hint: 'Resume the ceremony without --remote.' });
   const name = `the ${sharesOf(seal.migration ? script.from : script.to)} shares`;
   const left = await unsealPeers(run, [{ peer, seal }], {
     set: presentShares(run, name),
@@ -147,7 +147,7 @@ async function openSealed(
   if (after.kind === 'open') return;
   const [still] = left;
   throw new QuorateError('not-ready', named(peer.name, still?.why ?? describeLook(after)), {
-    hint: 'Resume the ceremony when those who hold the shares are there.',
+    hint: 'Resume the ceremony when enough custodians are available.',
   });
 }
 
@@ -167,8 +167,8 @@ export async function waitUntilOpen(run: Run, peer: Peer, to: string): Promise<v
   const polling = { timeoutMs: OPENS_WITHIN, intervalMs: POLL, signal: run.signal };
   const look = await pollUntil(() => lookAt(run, peer), isReady, polling);
   if (isReady(look)) return;
-  throw new QuorateError('not-ready', `${peer.name} has not opened itself: ${describeLook(look)}`, {
-    hint: 'Does the seal answer, and is its stanza the only one? See its log, restart it, and resume the ceremony.',
+  throw new QuorateError('not-ready', `${peer.name} did not auto-unseal: ${describeLook(look)}`, {
+    hint: "Check the peer's log, that the seal is reachable, and that its stanza is the only one. Restart the peer, and resume the ceremony.",
   });
 }
 

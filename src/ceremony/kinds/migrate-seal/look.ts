@@ -98,14 +98,14 @@ export function describeLook(look: Look): string {
     case 'away':
       return look.why;
     case 'failed':
-      return `it has sealed itself, because it cannot encrypt with its new seal (${look.type})`;
+      return `sealed itself, because it cannot encrypt with its new seal (${look.type})`;
     case 'uninitialised':
       return 'not initialised';
     case 'sealed':
       return `sealed, seal ${look.type}, migration ${look.seal.migration ? 'pending' : 'not pending'}`;
     case 'open':
       return look.pending
-        ? `open, seal ${look.type} in its configuration, while the cluster's keys are under another seal`
-        : `open, seal ${look.type}, migration not pending`;
+        ? `unsealed, seal ${look.type} configured, but the cluster's keys are under another seal`
+        : `unsealed, seal ${look.type}, migration not pending`;
   }
 }

@@ -3,7 +3,7 @@ import { looksSecret } from '../../../core/secret-shapes.ts';
 import { COMMON, filePath, line } from '../../script.ts';
 
 /** As `seal-status` names it: `shamir`, or the name in the seal stanza. */
-const type = v.pipe(v.string(), v.regex(/^[a-z][a-z0-9_-]{0,40}$/, 'a type of seal, such as shamir or pkcs11'));
+const type = v.pipe(v.string(), v.regex(/^[a-z][a-z0-9_-]{0,40}$/, 'a seal type, such as shamir or pkcs11'));
 
 /** The digest of a plugin, which `quorate hsm config` prints too: as long as a key, and none. */
 const DIGEST = /^\s*sha256sum\s*=\s*"[0-9a-f]{64}"/gim;
@@ -15,7 +15,7 @@ const stanza = v.pipe(
   v.maxLength(4000),
   v.check(
     (text) => !looksSecret(text.replaceAll(DIGEST, '')),
-    'this holds what looks like a key or a token; name a file or a variable',
+    'this appears to contain a key or a token; refer to a file or a variable instead',
   ),
 );
 

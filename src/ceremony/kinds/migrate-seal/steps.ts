@@ -31,7 +31,7 @@ export function isUnderWay(run: Pick<Run, 'events'>): boolean {
 export function snapshotStep(script: MigrateSealScript): Step {
   return {
     id: 'snapshot',
-    title: 'a snapshot, streamed to a new file; its hash is recorded',
+    title: 'save a snapshot to a new file, and record its hash',
     who: 'administrator',
     done: (run) => run.events.some(({ event }) => event === 'snapshot') || isUnderWay(run),
     run: (run) => takeSnapshot(run, defined({ snapshot: script.snapshot })),
@@ -58,7 +58,7 @@ export function standbysStep(script: MigrateSealScript): Step {
   const how = script.from === SHAMIR ? 'the unseal shares' : 'the recovery shares';
   return {
     id: 'standbys',
-    title: `each standby in turn gets the new seal in its configuration, is restarted, and opened with ${how}`,
+    title: `configure the new seal on each standby in turn, restart it, and unseal it with ${how}`,
     who: 'administrator, custodians',
     done: async (run) => (await areMigrated(run, script)) || (await nextStandby(run, script)) === undefined,
     run: (run) =>
@@ -87,7 +87,7 @@ export function stepDownStep(script: MigrateSealScript): Step {
   const { to } = script;
   return {
     id: 'step-down',
-    title: 'the leader steps down, or is restarted where it is the only peer; the keys come under the new seal',
+    title: 'the active node steps down (a single peer is restarted), which migrates the keys to the new seal',
     who: 'administrator',
     done: (run) => areMigrated(run, script),
     async run(run) {
@@ -115,12 +115,12 @@ export function stepDownStep(script: MigrateSealScript): Step {
         if (Date.now() > deadline) {
           throw new QuorateError(
             'not-ready',
-            `no peer leads whose keys are under ${script.from === to ? 'the new seal' : to}`,
-            { hint: 'quorate status and the logs of the servers show why. Resume the ceremony.' },
+            `no active node has migrated the keys to ${script.from === to ? 'the new seal' : to}`,
+            { hint: 'Check quorate status and the server logs, then resume the ceremony.' },
           );
         }
         if (leader !== undefined && others.length > 0 && Date.now() > again) {
-          run.people.say(`  ${leader.peer.name} leads again, with the old seal: it steps down once more`);
+          run.people.say(`  ${leader.peer.name} was re-elected with the old seal, and steps down again`);
           await stepDown(run, () => areMigrated(run, script));
           again = Date.now() + STEP_DOWN_TIMEOUT_MS;
         }
@@ -142,14 +142,14 @@ async function assertSealWorks(run: Run, script: MigrateSealScript): Promise<voi
 function cannotEncrypt(failed: Awaited<ReturnType<typeof lookAtAll>>): QuorateError {
   const why = failed.map(({ peer, look }) => named(peer.name, describeLook(look))).join('; ');
   return new QuorateError('not-ready', why, {
-    hint: 'Its log says why; for an HSM, so does quorate hsm doctor there. Often the key service is unreachable, or the server lacks a token, permissions or variables. Fix it on every peer, restart only this one, and resume the ceremony.',
+    hint: "Check the peer's log; for an HSM, also run quorate hsm doctor there. Often the key service is unreachable, or the server lacks a token, permissions or variables. Fix it on every peer, restart only this one, and resume the ceremony.",
   });
 }
 
 export function restStep(script: MigrateSealScript): Step {
   return {
     id: 'rest',
-    title: 'the old leader, and whoever is left, gets the new seal in its configuration and is restarted',
+    title: 'configure the new seal on the former active node and any remaining peer, and restart them',
     who: 'administrator',
     done: async (run) => (await left(run, script)).length === 0,
     run: (run) =>
@@ -172,7 +172,7 @@ async function left(run: Run, seals: Seals): Promise<readonly Peer[]> {
 
 /** The proof: a restart, with nothing of the old seal in the configuration. */
 export function finalStep(script: MigrateSealScript): Step {
-  const how = script.to === SHAMIR ? 'is opened by the unseal shares' : 'opens itself';
+  const how = script.to === SHAMIR ? 'is unsealed with the unseal shares' : 'auto-unseals';
   const which = script.from === SHAMIR ? 'a peer is restarted and' : 'every peer is restarted without the old seal and';
   return {
     id: 'final',
@@ -199,8 +199,8 @@ export function finalStep(script: MigrateSealScript): Step {
 }
 
 function notAlone(peer: string): QuorateError {
-  return new QuorateError('not-ready', `${peer} was restarted with the old stanza beside the new one`, {
-    hint: 'It is over now. Resume the ceremony: it has it restarted once more, with the new stanza alone.',
+  return new QuorateError('not-ready', `${peer} was restarted with both the old and the new seal stanza`, {
+    hint: 'The peer is now migrated. Resume the ceremony to restart it once more, with only the new stanza.',
   });
 }
 
@@ -215,13 +215,13 @@ async function unproved(run: Run, { from }: MigrateSealScript): Promise<readonly
 }
 
 async function recordFinal(run: Run, peer: Peer, { to }: MigrateSealScript): Promise<void> {
-  const how = to === SHAMIR ? 'opened by the unseal shares' : 'opened by its seal';
+  const how = to === SHAMIR ? 'unsealed with the unseal shares' : 'auto-unsealed';
   await run.record({
     event: 'check',
     code: FINAL,
     ok: true,
-    finding: `${peer.name} was restarted with the new seal alone, and ${how}`,
+    finding: `${peer.name} was restarted with only the new seal, and ${how}`,
     facts: { peer: peer.name },
   });
-  run.people.say(`  proved by a restart of ${peer.name}: ${how}`);
+  run.people.say(`  verified by a restart of ${peer.name}: ${how}`);
 }

@@ -29,7 +29,7 @@ function transitSettings({ stanza = '' }: MigrateSealScript): ReadonlyMap<string
 /** The reasons why `try-seal` cannot be used with this script, whose stanza is valid HCL. */
 export function trySealFaults(script: MigrateSealScript): readonly string[] {
   if (script['try-seal'] === undefined) return [];
-  if (script.to !== TRANSIT) return ['try-seal: only a transit seal can be tried from this machine; leave it out'];
+  if (script.to !== TRANSIT) return ['try-seal: only a transit seal can be tested from this machine; remove this setting'];
   const settings = transitSettings(script);
   const missing = REQUIRED_SETTINGS.filter((key) => !settings.has(key));
   return missing.length === 0 ? [] : [`try-seal: the stanza must set ${missing.join(', ')}`];
@@ -40,9 +40,9 @@ export function untriedSealWarning({ to, 'try-seal': trial }: MigrateSealScript)
   if (to === SHAMIR || trial !== undefined) return undefined;
   const how =
     to === TRANSIT
-      ? 'Add try-seal to the script to have it tried.'
-      : 'Try it on every server first; for an HSM, with quorate hsm doctor.';
-  return `The new seal (${to}) is not tried from this machine. A seal that encrypts and cannot decrypt locks the cluster at its next restart. ${how}`;
+      ? 'Add try-seal to the script to test it.'
+      : 'Test it on every server first; for an HSM, use quorate hsm doctor.';
+  return `The new seal (${to}) is not tested from this machine. A seal that can encrypt but not decrypt locks the cluster at its next restart. ${how}`;
 }
 
 /**
@@ -80,7 +80,7 @@ export async function trySeal(
       const ciphertext = await transit(session, path(action), { plaintext }, 'ciphertext', signal);
       action = 'decrypt';
       if ((await transit(session, path(action), { ciphertext }, 'plaintext', signal)) !== plaintext) {
-        throw new QuorateError('server-response', 'it returned another value than it was given');
+        throw new QuorateError('server-response', 'the decrypted test value differs from the original');
       }
     } finally {
       session.close();
@@ -91,7 +91,7 @@ export async function trySeal(
     const fix = `Check address and key_name in the stanza, and try-seal. The seal's token needs update on ${path('encrypt')} and ${path('decrypt')}.`;
     return [failed(NEW_SEAL, `the new seal (transit) cannot ${action}: ${error.message}`, fix)];
   }
-  return [passed(NEW_SEAL, `the new seal (transit, key ${key}) encrypts and decrypts, tried from this machine`)];
+  return [passed(NEW_SEAL, `the new seal (transit, key ${key}) encrypts and decrypts, tested from this machine`)];
 }
 
 async function transit(

@@ -10,7 +10,7 @@ import { type FailedRotation, failedRotation } from './source.ts';
 /** Removes what the failed rotation has left in its snapshot. */
 export function rotationRemainsStep(script: RecoverScript, plan: RestorePlan): Step {
   return remainsStep(plan, {
-    title: 'root tokens that came back are counted; the lock and backup of the rotation go; what is lost is said',
+    title: "count restored root tokens, remove the rotation's lock and share backup, and report the lost data",
     notes: async (run) => notes(chosenPeer(run, plan).name, await failedRotation(run, script)),
     cleanUps: [
       async (run, session) => freeLock(run, session, (await failedRotation(run, script)).id),
@@ -20,18 +20,18 @@ export function rotationRemainsStep(script: RecoverScript, plan: RestorePlan): S
 }
 
 function notes(peer: string, { taken, opensItself, purpose, issued }: FailedRotation): readonly string[] {
-  const joining = `The other peers join with empty data folders${opensItself ? '' : ', and the old shares'}: set their old ones aside, start them while ${peer} is unsealed`;
+  const joining = `The other peers must join with empty data folders${opensItself ? '' : ', and need the old shares'}: move their old folders aside, start them while ${peer} is unsealed`;
   const dead = 'The new shares of the failed rotation';
   return [
-    `Lost: everything written after the snapshot of ${taken}. It is only in the data folders that were set aside.`,
-    'Tokens and secrets that were revoked after the snapshot may live again: go through them, and revoke them once more.',
-    opensItself ? `${joining}; they open themselves.` : `${joining}, then run quorate unseal.`,
+    `Everything written after the snapshot of ${taken} is lost. It remains only in the data folders that were set aside.`,
+    'Tokens and secrets that were revoked after the snapshot may be valid again: review them, and revoke them again.',
+    opensItself ? `${joining}; they auto-unseal.` : `${joining}, then run quorate unseal.`,
     ...(issued === undefined
       ? []
       : [
           purpose === 'rotate-root-key'
-            ? `${dead} open nothing that is in use. They still open the data that was set aside: destroy both together.`
-            : `${dead} are void: destroy them. quorate drill shows that the old ones are live again.`,
+            ? `${dead} do not unseal the restored cluster. They still decrypt the data that was set aside: destroy both together.`
+            : `${dead} are invalid: destroy them. Run quorate drill to verify that the old shares are valid again.`,
         ]),
   ];
 }
@@ -39,7 +39,7 @@ function notes(peer: string, { taken, opensItself, purpose, issued }: FailedRota
 /** The snapshot was taken while the rotation held the lock. */
 async function freeLock(run: Run, session: Session, ceremony: string): Promise<void> {
   if (!(await releaseLock(session, { ceremony }))) return;
-  await run.record({ event: 'note', text: `the ceremony lock of ${ceremony}, which came back, is free` });
+  await run.record({ event: 'note', text: `released the ceremony lock of ${ceremony}, which was restored with the snapshot` });
 }
 
 /** A snapshot taken during a rotation brings its encrypted copy of the new shares back. */
@@ -49,7 +49,7 @@ async function deleteBackup(run: Run, session: Session, { purpose }: FailedRotat
   await operation.deleteBackup();
   await run.record({
     event: 'destroyed',
-    what: "the server's copy of the dead new shares, which came back with the snapshot",
+    what: "the server's backup of the invalid new shares, which was restored with the snapshot",
     how: 'deleted',
   });
 }

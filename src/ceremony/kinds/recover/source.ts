@@ -56,7 +56,7 @@ export function checkStep(script: RecoverScript): Step {
   return {
     id: 'check',
     title:
-      "the snapshot is that of the rotation's record, by its hash; the roster, if shares open peers, is the old one",
+      "verify the snapshot's hash against the rotation's record and, for a Shamir seal, the old roster",
     who: 'administrator',
     done: isRestored,
     async run(run) {
@@ -74,16 +74,16 @@ export function checkStep(script: RecoverScript): Step {
       });
       if (!ok) {
         throw new QuorateError('record-invalid', `${rotation.path} is not the snapshot that ${rotation.id} recorded`, {
-          hint: 'Its SHA-256 is another. Find the right file, or another copy of it, and name it with --snapshot FILE. Nothing was changed.',
+          hint: 'The SHA-256 hash differs. Find the correct file or another copy, and pass it with --snapshot FILE. Nothing was changed.',
         });
       }
-      run.people.say(`  ${rotation.path}: the hash is that of the record`);
+      run.people.say(`  ${rotation.path}: the hash matches the record`);
       if (roster === undefined) return;
       await run.record({
         event: 'check',
         code: 'old-roster',
         ok: true,
-        finding: `the shares of generation ${roster.generation} will open the cluster again`,
+        finding: `the shares of generation ${roster.generation} will unseal the cluster again`,
         facts: { generation: roster.generation, threshold: roster.threshold, shares: shareCount(roster) },
       });
     },
@@ -135,25 +135,25 @@ async function oldRoster(
   rotation: Pick<FailedRotation, 'issued'>,
 ): Promise<Roster> {
   const roster = script.roster === undefined ? run.roster : await loadRoster(resolve(run.scriptFolder, script.roster));
-  const hint = 'Name the roster from before the rotation with --roster FILE. The record of an earlier ceremony has it.';
+  const hint = "Pass the roster from before the rotation with --roster FILE. An earlier ceremony's record has a copy.";
   if (roster === undefined) {
-    throw new QuorateError('roster-invalid', 'without a roster nobody can tell the old shares from the new ones', {
+    throw new QuorateError('roster-invalid', 'a roster is required to distinguish the old shares from the new ones', {
       hint,
     });
   }
   if (roster.cluster !== run.cluster.name) {
-    throw new QuorateError('roster-invalid', `the roster is of ${roster.cluster}, not of ${run.cluster.name}`, {
+    throw new QuorateError('roster-invalid', `the roster is for the cluster ${roster.cluster}, not ${run.cluster.name}`, {
       hint,
     });
   }
   if (roster.seal === 'recovery') {
-    throw new QuorateError('roster-invalid', 'the roster is of recovery shares, which unseal nothing', { hint });
+    throw new QuorateError('roster-invalid', 'the roster lists recovery key shares, which cannot unseal the cluster', { hint });
   }
   // A rotation without a roster (an accepted exception) counts from 1: then nothing tells which is the one before.
   if (rotation.issued !== undefined && rotation.issued > 1 && roster.generation !== rotation.issued - 1) {
     throw new QuorateError(
       'roster-invalid',
-      `the roster is of generation ${roster.generation}; the snapshot holds generation ${rotation.issued - 1}`,
+      `the roster is for generation ${roster.generation}, but the snapshot needs generation ${rotation.issued - 1}`,
       { hint },
     );
   }
@@ -172,6 +172,6 @@ async function hashSnapshot(path: string): Promise<{ readonly size: number; read
 
 function notOf(path: string, what: string): QuorateError {
   return new QuorateError('record-invalid', `${path} is not the record ${what}`, {
-    hint: 'Name the folder of the failed rotation with --record FOLDER.',
+    hint: "Pass the failed rotation's folder with --record FOLDER.",
   });
 }

@@ -33,12 +33,12 @@ export function findProblem(seal: SealStatus, baseline: Baseline, script: Expect
     };
   }
   if (seal.removed === true) {
-    return { message: 'was removed from the Raft cluster', fix: 'quorate status shows how it joins again.' };
+    return { message: 'was removed from the Raft cluster', fix: 'Run quorate status to see how it can rejoin.' };
   }
   if (seal.migration || (baseline.seal !== '' && seal.type !== baseline.seal)) {
     return {
-      message: 'came back with another seal in its configuration',
-      fix: 'Put its old seal stanza back. To change the seal, use quorate migrate-seal.',
+      message: 'came back with a different seal in its configuration',
+      fix: 'Restore its old seal stanza. To change the seal, use quorate migrate-seal.',
     };
   }
   if (seal.clusterId !== undefined && baseline.clusterId !== '' && seal.clusterId !== baseline.clusterId) {
@@ -99,7 +99,7 @@ async function waitForPeer(run: Run, peer: Peer, { script, baseline }: BringBack
       throw stop(peer, problem);
     }
     if (Date.now() > deadline) {
-      const state = seal === undefined ? 'does not answer' : 'has not unsealed itself';
+      const state = seal === undefined ? 'is unreachable' : 'has not auto-unsealed';
       const seals =
         baseline.seal === 'shamir' ? '' : ' A server exits or stays sealed if its HSM or key service fails.';
       throw stop(peer, { message: `${state} ${seconds} s after its restart`, fix: `Check its log.${seals}` });
@@ -123,6 +123,6 @@ async function unseal(run: Run, peer: Peer, seal: SealStatus, held: HeldShares):
 
 function stop({ name }: Peer, { message, fix }: Problem): QuorateError {
   return new QuorateError('not-ready', `${name} ${message}`.slice(0, 390), {
-    hint: `Restart no other peer. ${fix} Then resume the ceremony.`,
+    hint: `Do not restart any other peer. ${fix} Then resume the ceremony.`,
   });
 }

@@ -36,8 +36,8 @@ export async function restartPreflight(script: RestartScript, run: PreflightRun)
 
 function withoutRotationAdvice(finding: Finding): Finding {
   if (!isErrorFinding(finding)) return finding;
-  if (finding.code === 'version') return { ...finding, fix: 'Name the version that all peers get with --to-version.' };
-  return finding.code === 'unsealed' ? { ...finding, fix: 'quorate status shows the next step.' } : finding;
+  if (finding.code === 'version') return { ...finding, fix: 'Set the target version for all peers with --to-version.' };
+  return finding.code === 'unsealed' ? { ...finding, fix: 'Run quorate status for the next step.' } : finding;
 }
 
 function neededRules(surveys: readonly PeerSurvey[], target: string | undefined): readonly PolicyRule[] {
@@ -74,7 +74,7 @@ function checkUpgrade(surveys: readonly PeerSurvey[], target: string): readonly 
   const hidden = versions.find(({ version }) => version === '');
   if (hidden !== undefined) {
     return fail(
-      `${hidden.peer.name} hides its version`,
+      `${hidden.peer.name} does not report its version`,
       'Use a listener without redact_version, or omit --to-version.',
     );
   }
@@ -83,7 +83,7 @@ function checkUpgrade(surveys: readonly PeerSurvey[], target: string): readonly 
   if (newer !== undefined) {
     return fail(
       `${newer.peer.name} runs ${newer.version}, so ${target} would be a downgrade`,
-      'Neither server supports downgrades. Restore the snapshot from before the upgrade: quorate snapshot restore.',
+      'Vault and OpenBao do not support downgrades. Restore the snapshot from before the upgrade: quorate snapshot restore.',
     );
   }
   if (pending.length === 0 && versions.length > 0) {
@@ -101,12 +101,12 @@ function listNotices(script: RestartScript, run: PreflightRun, surveys: readonly
     [
       namespaces.length > 0,
       'namespaces',
-      'Namespaces with their own shares may be sealed afterwards. quorate status shows them.',
+      'Sealable namespaces may be sealed after the restart. Check them with quorate status.',
     ],
     [
       target !== undefined && reachesVault2(surveys, target),
       'vault-2',
-      'Vault 2 requires a token for generate-root and rekey. Keep the ceremony login, or set enable_unauthenticated_access.',
+      'Vault 2 requires a token for generate-root and rekey. Keep the ceremony credentials, or set enable_unauthenticated_access.',
     ],
   ];
   return notices.flatMap(([isRelevant, code, text]) => (isRelevant ? [notice(code, text)] : []));

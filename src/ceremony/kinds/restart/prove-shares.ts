@@ -17,8 +17,8 @@ export async function proveShares(run: Run, held: HeldShares, threshold: number)
   const options = { refusalIsAnswer: true, tolerate: isAccepted(run, 'reachable') || isAccepted(run, 'unsealed') };
   const { opens, givers } = await shareDrill(isInRoom ? held.replay(run) : run, 'rotate-root-key', set, options);
   if (!opens) {
-    throw new QuorateError('shares-wrong', 'the shares given do not unseal the cluster', {
-      hint: 'Restart no peer: it would stay sealed. Resume the ceremony with the shares of the latest rotation.',
+    throw new QuorateError('shares-wrong', 'the submitted shares do not unseal the cluster', {
+      hint: 'Do not restart any peer: it would stay sealed. Resume the ceremony with the shares of the latest rotation.',
     });
   }
   const finding = `these shares unseal the cluster: ${givers.join(', ')}`.slice(0, 390);

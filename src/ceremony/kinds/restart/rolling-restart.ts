@@ -60,7 +60,7 @@ export class RollingRestart {
       }
       if (stepDowns === MAX_STEP_DOWNS) {
         throw new QuorateError('not-ready', `${next.peer.name} is elected again after each step-down`, {
-          hint: 'Check the logs of the other peers for the reason why none takes over. Then resume the ceremony.',
+          hint: "Check the other peers' logs to find out why none takes over. Then resume the ceremony.",
         });
       }
       stepDowns += 1;
@@ -95,7 +95,7 @@ export class RollingRestart {
     // Reads the lock as well: another ceremony may have taken it over while this one was interrupted.
     if (!tookLock(run) || run.events.some(({ event }) => event === 'ceremony.resumed')) await takeLock(run);
     await this.proveUnseal(run);
-    await run.people.progress(`checking that the cluster can do without ${peer.name}`, async () => {
+    await run.people.progress(`checking that the cluster keeps its quorum without ${peer.name}`, async () => {
       await assertSpare(run, peer);
       await assertQuorumWithout(run, peer);
     });
@@ -132,6 +132,6 @@ async function assertSealEncrypts(run: Run): Promise<void> {
   await run.record({ event: 'check', ...toCheckFields(finding) });
   if (!isErrorFinding(finding)) return;
   throw new QuorateError('not-ready', finding.message, {
-    hint: 'Restart no peer: it would stay sealed. Restore access to the HSM or key service, then resume the ceremony.',
+    hint: 'Do not restart any peer: it would stay sealed. Restore access to the HSM or key service, then resume the ceremony.',
   });
 }

@@ -32,9 +32,9 @@ export async function collectPieces(run: Run, source: Source, pieces: Pieces): P
   if (pieces.size >= threshold) return;
   throw new QuorateError(
     'ceremony-interrupted',
-    `${pieces.size} of ${threshold} pieces were given; nothing was changed`,
+    `only ${pieces.size} of ${threshold} backup pieces were submitted; nothing was changed`,
     {
-      hint: 'Pieces are never stored, so all are needed again. Give them at a terminal, with --share-file, or with --remote.',
+      hint: 'Pieces are never stored, so all must be submitted again: at a terminal, with --share-file, or with --remote.',
     },
   );
 }
@@ -87,7 +87,7 @@ async function collectRemotely(run: Run, remote: RemoteCustodians, source: Sourc
     set: { name: WANTED },
     signers: custodians.map(({ name, ssh }) => ({ holder: name, ssh })),
     admit: async ({ custodian, piece }) => {
-      if (piece === undefined) throw new QuorateError('receipt-invalid', `the receipt of ${custodian} has no piece`);
+      if (piece === undefined) throw new QuorateError('receipt-invalid', `the receipt from ${custodian} contains no backup piece`);
       await accept(run, source, pieces, await open(piece), custodian);
     },
     look: () => Promise.resolve({ counted: pieces.size, needed: threshold, over: pieces.size >= threshold, peers: [] }),
@@ -105,7 +105,7 @@ async function accept(
   try {
     const { custodian, x } = identifyPiece(source.signed.manifest, piece, who);
     const { name, pgp, ssh } = custodian;
-    if (pieces.has(name)) throw new QuorateError('share-duplicate', `the piece of ${name} was given already`);
+    if (pieces.has(name)) throw new QuorateError('share-duplicate', `the backup piece of ${name} was already submitted`);
     for (const event of missingParticipants(
       [{ event: 'participant', role: 'custodian', name, pgp, ssh }],
       run.events,

@@ -46,7 +46,7 @@ export function inPlaceSteps(script: RestoreSnapshotScript, plan: RestorePlan, h
   const steps: readonly Step[] = [
     {
       id: 'safety',
-      title: "the cluster's current state is saved, and the snapshot is checked against it",
+      title: "save the cluster's current state, and check the snapshot against it",
       who: 'administrator',
       done: isInFlight,
       async run(run) {
@@ -56,14 +56,14 @@ export function inPlaceSteps(script: RestoreSnapshotScript, plan: RestorePlan, h
     },
     {
       id: 'prove',
-      title: 'shares that will be needed are proved first; those from before a rotation on a temporary server',
+      title: 'verify the shares that will be needed; shares from before a rotation are tested on a temporary server',
       who: 'custodians',
       done: isInFlight,
       run: (run) => prepareUnseal(run, script, plan, held),
     },
     {
       id: 'restore',
-      title: "the snapshot replaces the cluster's data; peers that seal themselves are unsealed with its shares",
+      title: "replace the cluster's data with the snapshot; unseal any sealed peers with the snapshot's shares",
       who: 'administrator, custodians',
       done: isRestored,
       run: (run) => restore(run, script, plan),
@@ -82,7 +82,7 @@ async function confirmIfResumed(run: Run): Promise<void> {
       'ceremony-interrupted',
       'the snapshot was not restored, and the restore was not confirmed again',
       {
-        hint: "The cluster's data is unchanged. If the restore is still wanted, resume it at a terminal, or start a new one.",
+        hint: "The cluster's data is unchanged. To restore after all, resume the ceremony at a terminal, or start a new one.",
       },
     );
   }
@@ -133,7 +133,7 @@ async function restore(run: Run, script: RestoreSnapshotScript, plan: RestorePla
     if (isInFlight(run)) {
       await recordSending(run, 'the cluster has not applied the snapshot');
       if (uploads === MAX_UPLOADS) {
-        throw new QuorateError('not-ready', 'the cluster takes the snapshot, but does not apply it', {
+        throw new QuorateError('not-ready', 'the cluster accepts the snapshot, but does not apply it', {
           hint: 'Nothing was changed. Check the log and the free disk space of the active node, and resume the ceremony.',
         });
       }
@@ -172,9 +172,9 @@ async function send(run: Run, plan: RestorePlan): Promise<void> {
     if (lockTime === undefined || !(await holdsLock(run, session))) {
       throw new QuorateError(
         'server-unsupported',
-        'without the ceremony lock, a restore in place cannot be confirmed',
+        'an in-place restore cannot be verified without the ceremony lock',
         {
-          hint: 'Nothing was changed. Mount a KV store of version 2 at quorate/, and resume the ceremony.',
+          hint: 'Nothing was changed. Enable a KV version 2 secrets engine at quorate/, and resume the ceremony.',
         },
       );
     }
@@ -207,7 +207,7 @@ async function handleFailedUpload(run: Run, peer: Peer, error: QuorateError, ela
     {
       hint: isCutOff
         ? `Nothing was changed. Set http_read_timeout = "1h" in the listener of ${peer.name}, and resume the ceremony.`
-        : 'Nothing was changed. The snapshot needs the seal and key of its time: start empty servers with that seal, and restore it there.',
+        : 'Nothing was changed. The snapshot needs the seal and key that it was taken with: start empty servers with that seal, and restore it there.',
     },
   );
 }
@@ -222,7 +222,7 @@ async function waitUntilApplied(run: Run, plan: RestorePlan, isFresh: boolean): 
   let unchangedSince = Date.now();
   let sealedSince = Date.now();
   let reportSilenceAt = Date.now() + SILENCE_MS;
-  run.people.say('  waiting until the cluster has applied the snapshot: restart no server');
+  run.people.say('  waiting until the cluster has applied the snapshot: do not restart any server');
   while (Date.now() < deadline) {
     const surveys = await surveyCluster(run, REQUEST_TIMEOUT_MS);
     const active = surveys.find(({ state }) => state === 'active');
@@ -244,7 +244,7 @@ async function waitUntilApplied(run: Run, plan: RestorePlan, isFresh: boolean): 
     }
     await sleep(POLL_INTERVAL_MS, undefined, { signal: run.signal });
   }
-  throw new QuorateError('outcome-unknown', 'the cluster does not serve after the snapshot was sent', {
+  throw new QuorateError('outcome-unknown', 'the cluster is not serving requests after the snapshot was sent', {
     hint: 'Check the log of the peer that was active. Start servers that are down, and resume the ceremony.',
   });
 }
@@ -260,7 +260,7 @@ async function readWitness(run: Run, peer: Peer, isFresh: boolean): Promise<'app
     if (error.exit !== EXIT.denied) return undefined;
     if (isFresh) return 'applied';
     throw new QuorateError(error.code, error.message, {
-      hint: 'The snapshot may have replaced this login. Resume the ceremony with a login from before the snapshot: --login.',
+      hint: 'The restore may have invalidated these credentials. Resume the ceremony with --login and credentials from before the snapshot.',
     });
   }
   if (time === before) return 'unchanged';

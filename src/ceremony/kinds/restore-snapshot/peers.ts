@@ -39,7 +39,7 @@ function waitForAll(
 export function peersStep(plan: RestorePlan, { isInPlace }: { readonly isInPlace: boolean }): Step {
   return {
     id: 'peers',
-    title: 'every peer is a member of the restored cluster, is unsealed, and has caught up',
+    title: 'join every peer to the restored cluster, unseal it, and wait until it has caught up',
     who: 'administrator, custodians',
     done: () => false,
     async run(run) {
@@ -77,7 +77,7 @@ async function startPeer(run: Run, peer: Peer, hasData: boolean): Promise<void> 
     task: { action: hasData ? 'restart' : 'start-empty', peer: peer.name },
     why: async () => {
       const seal = await sealOf(peer, { signal: run.signal, timeout: REQUEST_TIMEOUT_MS });
-      return seal === undefined ? `${peer.name} does not answer` : undefined;
+      return seal === undefined ? `${peer.name} is unreachable` : undefined;
     },
   });
 }
@@ -100,8 +100,8 @@ export async function restartOutdated(
     const say = `Restart the server of ${peer.name}, and no other, and leave it sealed.`;
     await restartByHand(run, peer, say, { isBack, command: plan.restartCommand });
     const [after] = await waitForAll(run, [peer], ({ state }) => state !== 'unreachable');
-    if (after?.seal === undefined) throw notBack([`${peer.name} does not answer after its restart`]);
-    if (isOutdated(after)) throw missedRestore(`${peer.name} wants ${describeQuorum(after.seal)} shares`);
+    if (after?.seal === undefined) throw notBack([`${peer.name} is unreachable after its restart`]);
+    if (isOutdated(after)) throw missedRestore(`${peer.name} expects ${describeQuorum(after.seal)} shares`);
   }
 }
 
@@ -122,7 +122,7 @@ export async function unsealRestored(run: Run, plan: RestorePlan, source: Restor
 }
 
 function missedRestore(evidence: string): QuorateError {
-  return new QuorateError('not-ready', `a peer does not hold the snapshot: ${evidence}`.slice(0, 390), {
+  return new QuorateError('not-ready', `a peer does not have the snapshot's data: ${evidence}`.slice(0, 390), {
     hint: 'If all peers are sealed, unseal them with the current shares (quorate unseal). Otherwise start that peer with an empty data folder. Then resume the ceremony.',
   });
 }

@@ -45,7 +45,7 @@ async function checkEmptyPeer(
     return [
       failed(
         'all-sealed',
-        `the cluster still runs; unsealed: ${open.join(', ')}`,
+        `the cluster is still running; unsealed: ${open.join(', ')}`,
         'To replace its data, add --in-place. If it has lost its Raft quorum, stop these servers first.',
       ),
     ];
@@ -68,7 +68,7 @@ async function checkInPlace(
   surveys: readonly PeerSurvey[],
 ): Promise<readonly Finding[]> {
   if (!surveys.some(isOpen)) {
-    const fix = 'Unseal it first. If that is impossible, or the servers are new, omit --in-place.';
+    const fix = 'Unseal the cluster first. If that is impossible, or the servers are new, omit --in-place.';
     return [failed('leader', 'no peer is unsealed, so nothing can be restored in place', fix)];
   }
   const findings = await liveFindings(run, surveys, async (session) => {
@@ -103,10 +103,10 @@ export const needsForce = (snapshot: SnapshotFacts, live: SnapshotFacts): boolea
 async function checkCapability(run: PreflightRun, session: Session, path: string, needed: string): Promise<Finding> {
   const options = { reading: false, signal: run.signal };
   const missing = await missingRules(session.inNamespace(''), [[path, needed]], options);
-  if (missing.length === 0) return passed('rights', `the login has ${needed} on ${path}`);
+  if (missing.length === 0) return passed('rights', `the token has the ${needed} capability on ${path}`);
   return failed(
     'rights',
-    `the login lacks ${needed} on ${path}`,
+    `the token lacks the ${needed} capability on ${path}`,
     "Use an administrator's token with --login token, or have custodians grant it as docs/snapshots.md shows.",
   );
 }
@@ -140,7 +140,7 @@ function checkServer(snapshot: SnapshotFile, survey: PeerSurvey | undefined): re
 }
 
 function listNotices({ taken, size }: SnapshotFile): readonly Finding[] {
-  const timeout = 'Servers cut an upload off after 30 s. On a slow link, set http_read_timeout = "1h" in the listener.';
+  const timeout = 'Servers abort an upload after 30 s. On a slow link, set http_read_timeout = "1h" in the listener.';
   return [
     notice('loss', `Everything written after ${minuteOf(taken)} UTC will be missing from the restored cluster.`),
     ...(size > LARGE_SNAPSHOT_BYTES ? [notice('upload', timeout)] : []),

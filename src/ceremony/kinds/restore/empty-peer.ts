@@ -25,7 +25,7 @@ const POLL_INTERVAL_MS = 500;
 export function emptyStep(plan: RestorePlan): Step {
   return {
     id: 'empty',
-    title: 'one peer runs with an empty data folder; peers with data are stopped, and their data is set aside',
+    title: 'stop the peers that have data, set their data aside, and start one peer with an empty data folder',
     who: 'administrator',
     done: async (run) => {
       if (isRestored(run)) return true;
@@ -42,13 +42,13 @@ export function emptyStep(plan: RestorePlan): Step {
         await haveDone(run, say, { fields: [ASIDE], task: { action: 'set-data-aside' } });
       }
       if (linesOf(run.events, 'request').some(({ request }) => request === 'PUT sys/init')) {
-        run.people.say(`  ${peer.name} holds only throwaway data from the interrupted attempt, which can be deleted.`);
+        run.people.say(`  ${peer.name} holds only temporary data from the interrupted attempt, which can be deleted.`);
       }
       await askUntil(run, {
         say:
           `Start the server of ${peer.name}, and no other, with a new empty data folder. In the listener of its ` +
           `configuration, set http_read_timeout = "1h": by default, an upload of more than 30 s is cut off, and the ` +
-          `snapshot has ${sizeOf(source)}.`,
+          `snapshot's size is ${sizeOf(source)}.`,
         task: { action: 'start-empty', peer: peer.name },
         why: () => whyNotEmpty(run, plan),
       });
@@ -58,7 +58,7 @@ export function emptyStep(plan: RestorePlan): Step {
 }
 
 function recordEmpty(run: Run, { name }: Peer): Promise<void> {
-  const finding = `${name} is not initialised; no other peer answers with data`;
+  const finding = `${name} is not initialised, and no other reachable peer has data`;
   return run.record({ event: 'check', code: 'empty', ok: true, finding });
 }
 
@@ -73,16 +73,16 @@ async function whyNotEmpty(run: Run, plan: RestorePlan): Promise<string | undefi
   const harmless = plan.allowsNewServers ? ['unreachable', 'uninitialised'] : ['unreachable'];
   const surveys = await surveyCluster(run, REQUEST_TIMEOUT_MS);
   const others = surveys.filter((one) => one.peer !== peer && !harmless.includes(one.state));
-  if (others.length > 0) return `${others.map((one) => one.peer.name).join(', ')} still answers`;
+  if (others.length > 0) return `${others.map((one) => one.peer.name).join(', ')} is still running`;
   const own = surveys.find((one) => one.peer === peer);
   if (own?.state === 'uninitialised') {
-    const wanted = opensItself ? 'one that opens it' : 'shamir';
+    const wanted = opensItself ? 'auto-unseal' : 'shamir';
     return (own.seal?.type !== 'shamir') === opensItself
       ? undefined
-      : `${peer.name} has another seal than the snapshot's (${wanted})`;
+      : `${peer.name} has a different seal type than the snapshot (${wanted})`;
   }
   return own?.state === 'unreachable'
-    ? `${peer.name} does not answer`
+    ? `${peer.name} is unreachable`
     : `${peer.name} is initialised (${own?.state ?? 'unknown'}): its data folder was not empty`;
 }
 
@@ -90,7 +90,7 @@ async function whyNotEmpty(run: Run, plan: RestorePlan): Promise<string | undefi
 export function initialiseStep(plan: RestorePlan, throwaway: Throwaway, check?: (run: Run) => Promise<void>): Step {
   return {
     id: 'initialise',
-    title: 'the empty peer is initialised with a share that nobody sees and that opens nothing afterwards',
+    title: 'initialise the empty peer with a temporary key, which is never shown and which the restore replaces',
     who: 'administrator',
     done: isRestored,
     async run(run) {
@@ -132,12 +132,12 @@ const hasData = ({ state }: PeerSurvey): boolean => state !== 'uninitialised';
 export function restoreStep(plan: RestorePlan, throwaway: Throwaway): Step {
   return {
     id: 'restore',
-    title: 'the snapshot is forced into the peer; its data, tokens and shares come back',
+    title: 'force-restore the snapshot on the peer, which restores its data, tokens and keys',
     who: 'administrator',
     done: isRestored,
     async run(run) {
       const { held } = throwaway;
-      if (held === undefined) throw new QuorateError('bug', 'a snapshot without a peer to restore it into');
+      if (held === undefined) throw new QuorateError('bug', 'no peer was initialised to restore the snapshot into');
       try {
         const peer = chosenPeer(run, plan);
         const source = await plan.source(run);
@@ -145,11 +145,11 @@ export function restoreStep(plan: RestorePlan, throwaway: Throwaway): Step {
           await send(run, peer, source, held);
           const title = `waiting until ${peer.name} has applied the snapshot: do not restart it yet`;
           if (await run.people.progress(title, () => appliesSnapshot(run, peer, held))) break;
-          const finding = `${peer.name} took the snapshot, and did not apply it: it was restarted too early, or its log says why`;
+          const finding = `${peer.name} accepted the snapshot but did not apply it: it was restarted too early, or its log shows the reason`;
           await note(run, finding);
           if (tries === TRIES) {
             throw new QuorateError('not-ready', `${peer.name} has not applied the snapshot`, {
-              hint: `See its log: is its disk full? Then resume, which begins again with an empty data folder.`,
+              hint: "Check the peer's log and free disk space. Then resume the ceremony, which starts again with an empty data folder.",
             });
           }
           await activePeer({ cluster: { name: run.cluster.name, peers: [peer] }, signal: run.signal });
@@ -178,10 +178,10 @@ async function send(run: Run, peer: Peer, source: RestoreSource, { session }: Th
 async function notTaken(run: Run, peer: Peer, error: unknown, lasted: number): Promise<unknown> {
   if (!isQuorateError(error) || ['cancelled', 'bug', 'record-invalid'].includes(error.code)) return error;
   const { state } = await surveyPeer(peer, { signal: run.signal });
-  const again = `resume the ceremony, which begins again with an empty data folder on ${peer.name}.`;
+  const again = `resume the ceremony, which starts again with an empty data folder on ${peer.name}.`;
   return new QuorateError(error.code, `${error.message}; the peer is ${state}`.slice(0, 390), {
     hint: wasCutOff(error, lasted)
-      ? `Its listener ends a request after http_read_timeout, 30s by default, and the upload took longer. Set http_read_timeout = "1h" in the listener of ${peer.name}, and ${again}`
+      ? `The upload took longer than the listener's http_read_timeout (30s by default). Set http_read_timeout = "1h" in the listener of ${peer.name}, and ${again}`
       : `Nothing is lost: ${again}`,
   });
 }

@@ -47,7 +47,7 @@ export function chosenPeer(run: Pick<Run, 'cluster'>, plan: Pick<RestorePlan, 'p
   const { peers, name } = run.cluster;
   const peer = plan.peer === undefined ? peers[0] : peers.find((one) => one.name === plan.peer);
   if (peer !== undefined) return peer;
-  throw new QuorateError('usage', `${name} has no peer of that name`, {
+  throw new QuorateError('usage', `the requested peer is not in the cluster ${name}`, {
     hint: `Peers: ${peers.map((one) => one.name).join(', ')}.`,
   });
 }

@@ -53,14 +53,14 @@ async function recordTokens(run: Run, tokens: Awaited<ReturnType<typeof rootToke
   const count = tokens?.length;
   const finding =
     count === undefined
-      ? 'root tokens were not counted: no login could'
-      : `${counted(count, 'root token', 'root tokens')} came back with the snapshot`;
+      ? 'root tokens were not counted: no token with access to them was available'
+      : `${counted(count, 'root token', 'root tokens')} restored with the snapshot`;
   await run.record({
     event: 'check',
     code: REMAINS,
     ok: count === 0,
     finding,
-    ...(count === 0 ? {} : { mend: 'LIST auth/token/accessors, and revoke by accessor what should not be there.' }),
+    ...(count === 0 ? {} : { mend: 'LIST auth/token/accessors, and revoke any unexpected root token by its accessor.' }),
     facts: {
       count: count ?? null,
       ...Object.fromEntries(
@@ -79,7 +79,7 @@ async function attempt<T>(run: Run, work: () => Promise<T>): Promise<T | undefin
   } catch (error) {
     assertFault(error);
     run.people.say(`  ${error.message}`);
-    await run.record({ event: 'note', text: `not done: ${error.code}` });
+    await run.record({ event: 'note', text: `a clean-up task failed: ${error.code}` });
     return undefined;
   }
 }

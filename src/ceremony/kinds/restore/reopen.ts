@@ -27,7 +27,7 @@ const ASKS = 5;
 export function restartStep(plan: RestorePlan, bringBack: readonly Step[]): Step {
   return {
     id: 'restart',
-    title: "the peer is restarted: it unseals itself, or waits for the snapshot's shares",
+    title: "restart the peer, which then auto-unseals or waits for the snapshot's shares",
     who: 'administrator',
     done: (run) => checksOf(run.events, OLD_SEAL).some(({ ok }) => ok),
     async run(run) {
@@ -37,7 +37,7 @@ export function restartStep(plan: RestorePlan, bringBack: readonly Step[]): Step
       const isOld = (): Promise<boolean> =>
         quorum === undefined ? opensAsOld(run, plan) : hasOldSeal(run, plan, quorum);
       while (!(await isOld())) {
-        const finding = `${peer.name} does not have the snapshot: it was restarted before that was applied`;
+        const finding = `${peer.name} was restarted before it had applied the snapshot`;
         await recordRestored(run, false, finding);
         run.people.say(`  ${finding}. Nothing is lost. Restoring the snapshot again.`);
         for (const step of bringBack) await step.run(run);
@@ -48,8 +48,8 @@ export function restartStep(plan: RestorePlan, bringBack: readonly Step[]): Step
         ok: true,
         finding:
           quorum === undefined
-            ? `${peer.name} was restarted, and opened itself`
-            : `${peer.name} is sealed, and wants ${describeQuorum(quorum)} shares, as the snapshot does`,
+            ? `${peer.name} was restarted, and auto-unsealed`
+            : `${peer.name} is sealed, and expects ${describeQuorum(quorum)} shares, which matches the snapshot`,
       });
     },
   };
@@ -85,7 +85,7 @@ async function hasOldSeal(run: Run, plan: RestorePlan, quorum: Quorum): Promise<
     if (seal?.sealed === true && seal.initialised && seal.shares === size && seal.threshold === size) return false;
     why = await whyNotOldSeal(run, peer, quorum);
   }
-  throw new QuorateError('not-ready', why ?? 'the peer is not as it was', { hint: 'Do it and resume the ceremony.' });
+  throw new QuorateError('not-ready', why ?? "the peer's seal does not match the snapshot", { hint: 'Restart the peer with the restored data, then resume the ceremony.' });
 }
 
 /** What it says of its seal as soon as it is there again. */
@@ -96,18 +96,18 @@ function answersWithin({ signal }: Run, peer: Peer): Promise<SealStatus | undefi
 
 async function whyNotOldSeal(run: Run, peer: Peer, quorum: Quorum): Promise<string | undefined> {
   const seal = await sealOf(peer, { signal: run.signal, timeout: LOOK_TIMEOUT });
-  if (seal === undefined) return `${peer.name} does not answer`;
-  if (!seal.initialised) return `${peer.name} is not initialised: it was started with another data folder`;
+  if (seal === undefined) return `${peer.name} is unreachable`;
+  if (!seal.initialised) return `${peer.name} is not initialised: it was started with a different data folder`;
   if (!seal.sealed) return `${peer.name} is not sealed: it was not restarted`;
   if (isSameQuorum(seal, quorum)) return undefined;
-  return `${peer.name} wants ${describeQuorum(seal)} shares, not ${describeQuorum(quorum)}`;
+  return `${peer.name} expects ${describeQuorum(seal)} shares, not ${describeQuorum(quorum)}`;
 }
 
 /** The old shares, each compared with the roster before it is sent. */
 export function unsealStep(plan: RestorePlan): Step {
   return {
     id: 'unseal',
-    title: "without auto-unseal, custodians give the snapshot's shares, checked by the roster",
+    title: "without auto-unseal, custodians submit the snapshot's shares, checked against the roster",
     who: 'custodians',
     done: async (run) => isOpen(await surveyPeer(chosenPeer(run, plan), { signal: run.signal })),
     async run(run) {
@@ -132,7 +132,7 @@ export function unsealStep(plan: RestorePlan): Step {
 export function identityStep(plan: RestorePlan): Step {
   return {
     id: 'identity',
-    title: "the peer shows the old cluster's id",
+    title: "verify that the peer reports the original cluster id",
     who: 'administrator',
     // Asked anew in each session: it costs one look.
     done: () => false,

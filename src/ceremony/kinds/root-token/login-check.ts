@@ -10,7 +10,7 @@ import type { Plan } from '../../plan/schema.ts';
 import { adviseOnAllowing, findUnauthenticatedSession, WITHOUT_LOGIN } from '../../root-generation/unauthenticated.ts';
 
 const UNCHECKED =
-  'Not checked without a login: the ceremony lock, rotations in progress, the existing root tokens, and the plan against ' +
+  'Not checked without authentication: the ceremony lock, rotations in progress, the existing root tokens, and the plan against ' +
   'the server. The lock, the root tokens and the plan are checked with the root token, before the plan is applied.';
 
 /**
@@ -27,20 +27,20 @@ export async function checkWithoutLogin(
   const { error, isLoggedIn } = problem;
   const refuse = (hint: string): Finding[] | undefined =>
     isLoggedIn ? undefined : [failed('login', error.message, hint)];
-  const fixLogin = error.hint ?? 'Correct the login in quorate.yaml.';
+  const fixLogin = error.hint ?? 'Correct the auth settings in quorate.yaml.';
   if (START_AGAIN.has(error.code) || error.code === 'rate-limited') return refuse(fixLogin);
   const session = await findUnauthenticatedSession(run, active);
   if (session === undefined) {
     const allow = `${await adviseOnAllowing(active)} Then run this command again.`;
-    const closed = failed('login', 'no peer generates a root token without a login', `If no login works: ${allow}`);
+    const closed = failed('login', 'no peer allows unauthenticated root token generation', `If you cannot log in at all: ${allow}`);
     return isLoggedIn ? undefined : [failed('login', error.message, fixLogin), closed];
   }
   if (run.remote !== undefined && !(await isOpenToAnybody(active, 'generate-root', run.signal))) {
-    return refuse('Remote custodians need tickets on this server, and tickets need a login. Leave out --remote.');
+    return refuse('Omit --remote: on this server, remote custodians need tickets, and issuing tickets needs a token.');
   }
   return [
-    passed(WITHOUT_LOGIN, `${session.peer.name} generates a root token without a login`),
-    notice(WITHOUT_LOGIN, `This ceremony runs without a login: ${error.message}`),
+    passed(WITHOUT_LOGIN, `${session.peer.name} allows unauthenticated root token generation`),
+    notice(WITHOUT_LOGIN, `This ceremony runs without authentication: ${error.message}`),
     notice(WITHOUT_LOGIN, UNCHECKED),
     ...(await planFindings(session, plan)),
   ];

@@ -18,7 +18,7 @@ export async function comparePlan(run: Run, session: Session, plan: Plan): Promi
 }
 
 export function planMismatch({ message: finding }: Finding): QuorateError {
-  return new QuorateError('preflight-failed', `the server is not as the plan expects: ${finding}`, {
+  return new QuorateError('preflight-failed', `the server's state does not match the plan: ${finding}`, {
     hint: 'Nothing was changed. Review the plan.',
   });
 }

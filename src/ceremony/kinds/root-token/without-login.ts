@@ -40,8 +40,8 @@ export async function recordServerTime(run: Run): Promise<void> {
   if (checksOf(run.events, SERVER_TIME).length > 0) return;
   const { serverTime, localTime } = await (await activePeer(run)).health({ signal: run.signal });
   const seconds = Math.floor((serverTime ?? localTime) / 1000);
-  const finding = `root tokens are counted once there is one; the server's time is ${new Date(seconds * 1000).toISOString()}`;
-  run.people.say('  Without a login, they are counted later, with the root token.');
+  const finding = `root tokens will be counted with the new root token; the server's time is ${new Date(seconds * 1000).toISOString()}`;
+  run.people.say('  Without authentication, root tokens are counted later, with the new root token.');
   await run.record({ event: 'check', code: SERVER_TIME, ok: true, finding, facts: { seconds } });
 }
 
@@ -65,7 +65,7 @@ export async function applyWithoutLogin(run: Run, plan: Plan, options: AskOption
   } catch (error) {
     if (countUnexplainedShares(run.events) > 0) {
       run.people.say(
-        'A root token of this ceremony may be alive. Resume the ceremony: its next root token revokes it.',
+        'A root token from this ceremony may still be valid. Resume the ceremony, which revokes it with its next root token.',
       );
     }
     throw error;
@@ -122,7 +122,7 @@ function countUnexplainedShares(events: readonly RecordLine[]): number {
 async function lock(run: Run, session: Session): Promise<void> {
   // The plan may be the one that creates the store.
   if ((await readLock(session, { signal: run.signal })).kind === 'missing') {
-    await note(run, 'The plan is applied without the ceremony lock: the cluster has no store for it.');
+    await note(run, 'The plan is applied without the ceremony lock: the cluster has no KV mount for the lock.');
     return;
   }
   try {
@@ -130,7 +130,7 @@ async function lock(run: Run, session: Session): Promise<void> {
   } catch (error) {
     if (!isQuorateError(error, 'ceremony-locked')) throw error;
     throw new QuorateError(error.code, error.message, {
-      hint: 'The plan was not applied. Resume this ceremony when the other one has ended, or at a terminal to take the lock over.',
+      hint: 'The plan was not applied. Resume this ceremony when the other one has finished, or at a terminal to take over the lock.',
     });
   }
 }
@@ -151,12 +151,12 @@ async function releaseLock(run: Run, session: Session): Promise<void> {
 async function assertPlanFits(run: Run, session: Session, plan: Plan): Promise<void> {
   const mismatch = await comparePlan(run, session, plan);
   if (mismatch === undefined || isAccepted(run, 'plan')) return;
-  if (!(await run.people.acceptException('The server is not as the plan expects.', 'go on'))) {
+  if (!(await run.people.acceptException("The server's state does not match the plan.", 'go on'))) {
     throw planMismatch(mismatch);
   }
   await run.record({
     event: 'exception',
-    expected: 'the server is as the plan expects',
+    expected: "the server's state matches the plan",
     happened: mismatch.message,
     decision: 'applied after a typed confirmation',
     by: 'administrator',

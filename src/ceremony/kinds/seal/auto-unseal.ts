@@ -8,7 +8,7 @@ import type { PeerSurvey } from '../../survey.ts';
 
 const OVERRIDE = 'quorate seal --without-quorum';
 const SEVERAL_HSMS =
-  'A seal with several HSMs needs encrypt_min of them to encrypt, but only its threshold to unseal: quorate hsm doctor shows which answer.';
+  'A seal with several HSMs needs encrypt_min of them to encrypt, but only its threshold to unseal: quorate hsm doctor shows which respond.';
 
 /**
  * Has the seal of an auto-unseal cluster encrypt a value. Without its HSM or key service, the memory of the unsealed peers
@@ -27,7 +27,7 @@ export async function assertSealAnswers(run: Run, surveys: readonly PeerSurvey[]
   if (trial.result === 'unknown') throw untested(trial.why);
   const risk =
     seal?.type === 'quorate-kms'
-      ? `${SEVERAL_HSMS} If too few answer: ${SEAL_FAILURE_HINT} To seal it anyway`
+      ? `${SEVERAL_HSMS} If too few respond: ${SEAL_FAILURE_HINT} To seal it anyway`
       : `${SEAL_FAILURE_HINT} To seal it at the risk of losing its data`;
   throw new QuorateError(
     'preflight-failed',

@@ -44,7 +44,7 @@ export async function sealAll(run: Run, sessions: ReadonlyMap<Peer, Session>): P
     const standbysFirst = open.toSorted((a, b) => Number(a.state === 'active') - Number(b.state === 'active'));
     for (const { peer } of standbysFirst) {
       const session = sessions.get(peer);
-      const refusal = session === undefined ? 'no login there' : await sealPeer(run, session);
+      const refusal = session === undefined ? 'could not log in to this peer' : await sealPeer(run, session);
       if (refusal !== undefined) why.set(peer.name, refusal);
     }
     const after = await surveySeals(run);
@@ -57,7 +57,7 @@ export async function sealAll(run: Run, sessions: ReadonlyMap<Peer, Session>): P
       return;
     }
     if (left.length < openBefore) [openBefore, sealedOneAt] = [left.length, Date.now()];
-    const reasons = left.map(({ peer }) => ({ peer: peer.name, why: why.get(peer.name) ?? 'it took the call' }));
+    const reasons = left.map(({ peer }) => ({ peer: peer.name, why: why.get(peer.name) ?? 'accepted the seal request, but is still unsealed' }));
     const isVault = left.every(({ seal }) => seal?.flavour === 'vault');
     const isLate = Date.now() - sealedOneAt > (isVault ? ELECTION_MS : RETRY_MS);
     if (
@@ -98,7 +98,7 @@ async function stopByHand(run: Run, standbys: readonly PeerSurvey[]): Promise<vo
     // A restart would unseal it again.
     const action = seal?.recoverySeal === true ? 'stop' : 'restart';
     await askUntil(run, {
-      say: `${action === 'stop' ? 'Stop' : 'Restart'} the server of ${peer.name}, by hand: Vault cannot seal a standby, and too few peers are left to elect it.`,
+      say: `${action === 'stop' ? 'Stop' : 'Restart'} the server of ${peer.name}, because Vault cannot seal a standby and too few peers are left to elect it.`,
       task: { action, peer: peer.name },
       why: async () =>
         isOpen(await surveyPeer(peer, { signal: run.signal })) ? `${peer.name} is still unsealed` : undefined,
@@ -136,7 +136,7 @@ async function recordPeers(run: Run, peers: readonly { peer: string; state: stri
   });
   if (mute.length === 0) return;
   const names = mute.map(({ peer }) => peer).join(', ');
-  run.people.say(`${names}: no answer, so that nobody can tell whether it runs. Stop its process.`);
+  run.people.say(`${names}: unreachable, and may still be unsealed. Stop the server process.`);
 }
 
 /** A full audit disk blocks sealing too (OpenBao 2.7.2: 500 `failed to audit request`): then only ending it helps. */
@@ -144,7 +144,7 @@ function stillOpen(left: readonly { readonly peer: string; readonly why: string 
   const named = left.map(({ peer, why }) => `${peer} (${why})`).join('; ');
   return new QuorateError('not-ready', `not sealed: ${named}`.slice(0, 390), {
     hint:
-      'In an emergency end the server process on that machine (systemctl stop, or kill -9): it is sealed when it ' +
-      'starts again, unless it has auto-unseal: then leave it stopped. A server that cannot write its audit log cannot be sealed by a call, nor can a standby of HashiCorp Vault.',
+      'In an emergency, stop the server process on that machine (systemctl stop, or kill -9). It is sealed when it ' +
+      'starts again; with auto-unseal, leave it stopped. The API cannot seal a server that cannot write its audit log, or a HashiCorp Vault standby.',
   });
 }

@@ -7,7 +7,7 @@ import { type Left, names, type SealedPeer } from '../../unseal/target.ts';
 /** Tells the custodians that their shares may not be needed, or may not be enough. */
 export function announceAutoUnseal(run: Run, peers: readonly SealedPeer[]): void {
   run.people.say(
-    `Auto-unseal is configured on ${names(peers)}. Recovery shares unseal such a server only while its HSM or key ` +
+    `Auto-unseal is configured on ${names(peers)}. Recovery key shares unseal such a server only while its HSM or key ` +
       'service works.',
   );
 }

@@ -27,7 +27,7 @@ export async function openNamespaces(run: Run, namespaces: readonly string[], op
         continue;
       }
       run.people.say(`namespace ${namespace}`);
-      await run.record({ event: 'note', text: `the namespace ${namespace} is unsealed next` });
+      await run.record({ event: 'note', text: `unsealing the namespace ${namespace}` });
       const behind = await open(inside);
       left.push(
         ...behind.map(({ peer, why }) => ({ peer: namespace, why: peer === namespace ? why : `${peer}: ${why}` })),
@@ -51,7 +51,7 @@ async function isUnsealed(run: Run): Promise<boolean> {
 }
 
 async function enter(run: Run, namespace: string): Promise<Run> {
-  if (run.enter === undefined) throw new QuorateError('bug', 'this ceremony cannot go on to namespaces');
+  if (run.enter === undefined) throw new QuorateError('bug', 'this ceremony cannot unseal namespaces');
   const { roster: _, ...rest } = run;
   const place = await run.enter(namespace);
   // Without a roster it is not the cluster's custodians who are asked by name.

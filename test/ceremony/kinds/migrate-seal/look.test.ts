@@ -48,5 +48,5 @@ it('tells a peer that could not put the keys under its new seal from one that wa
   const waits = await looksLike(() => Promise.resolve({ isSelf: false }));
   expect(waits).toEqual({ kind: 'open', type: 'pkcs11', pending: true, leads: false });
   const failed = await looksLike(() => Promise.reject(new QuorateError('sealed', 'a is sealed and knows no leader')));
-  expect(describeLook(failed)).toBe('it has sealed itself, because it cannot encrypt with its new seal (pkcs11)');
+  expect(describeLook(failed)).toBe('sealed itself, because it cannot encrypt with its new seal (pkcs11)');
 });

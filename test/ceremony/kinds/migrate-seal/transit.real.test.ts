@@ -112,7 +112,7 @@ it('names the peer whose untried seal cannot encrypt, and completes when the hin
     'not-ready',
     expect.stringContaining('cannot encrypt with its new seal (transit)'),
   ]);
-  expect(await notesOf(ceremony.folder)).toContainEqual(expect.stringContaining('is not tried from this machine'));
+  expect(await notesOf(ceremony.folder)).toContainEqual(expect.stringContaining('is not tested from this machine'));
   breaks = false;
   await keys.allow(KEY, 'encrypt', 'decrypt');
   for (const [index, { name }] of live.cluster.peers.entries()) {
