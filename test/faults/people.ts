@@ -42,7 +42,7 @@ export async function follow(
     return UNSEAL;
   if (down) await waitForAll(lab.cluster, 'answers', () => true);
   // An unseal that is over leaves nothing to resume: what it did not open is another's.
-  if (kind === 'unseal' && /For the rest, when .{2,8} ready: quorate unseal/.test(screen.replaceAll(/\s+/g, ' ')))
+  if (kind === 'unseal' && /When the remaining .{7,9} ready, run: quorate unseal/.test(screen.replaceAll(/\s+/g, ' ')))
     return first;
   const record = own.at(-1);
   return record === undefined ? first : ['ceremony', 'resume', record];

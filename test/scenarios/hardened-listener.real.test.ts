@@ -125,7 +125,7 @@ it('shows the status, and does not take a standby that hides the active node for
   const { stdout } = await expectDone('status');
   expect(stdout).toMatch(new RegExp(`active .*${FLAVOUR}`));
   const standby = live.cluster.peers[((await leader(live)) + 1) % 3]?.name ?? '';
-  expect((await expectDone('status', '--peer', standby)).stdout).not.toContain('No peer leads');
+  expect((await expectDone('status', '--peer', standby)).stdout).not.toContain('There is no active node');
 });
 
 it('holds the ceremonies that keep the shares', async () => {
@@ -177,6 +177,6 @@ it('rotates the root key', async () => {
   await ceremony.start();
   expect(await faultsOf(ceremony.folder)).toEqual([]);
   expect(await ceremony.roster()).toMatchObject({ generation: 2 });
-  const unchecked = (await notesOf(ceremony.folder)).some((text) => text.includes('all peers run one version'));
+  const unchecked = (await notesOf(ceremony.folder)).some((text) => text.includes('all peers run the same version'));
   expect(unchecked).toBe(FLAVOUR === 'vault');
 });

@@ -21,8 +21,8 @@ export function administering(live: LiveCluster, stanzas: Stanzas): (say: string
     const name = /server of (\S+?)[.,]/.exec(say)?.[1];
     const index = live.cluster.peers.findIndex((peer) => peer.name === name);
     if (index < 0) return;
-    const [doing = ''] = say.split(' Should it not ');
-    const [, changed, fresh] = /(?:Put|Have) the (new )?([\w-]+) stanza/.exec(doing) ?? [];
+    const [doing = ''] = say.split(' If it ');
+    const [, changed, fresh] = /(?:Put|Keep only) the (new )?([\w-]+) stanza/.exec(doing) ?? [];
     const disabled = /the (?:old )?([\w-]+) stanza with disabled/.exec(doing)?.[1];
     const text = [
       ...(fresh === undefined || (fresh === disabled && changed === undefined) ? [] : [await stanzas(fresh, false)]),

@@ -117,7 +117,7 @@ it('checks and runs an init at a terminal, all by keyboard', async () => {
   }
   await terminal.waitFor(asks('.*assword'));
   terminal.enter(PASSWORD);
-  await terminal.waitFor(asks('New password of the ceremony login erin, again'));
+  await terminal.waitFor(asks('New password of the ceremony user erin, again'));
   terminal.enter(PASSWORD);
   // The login is tried out twice, with the password that was chosen.
   const ended = await terminal.exit;

@@ -171,7 +171,7 @@ describe('a ceremony that ends by itself', () => {
     const refused = await quorateHere(['drill'], { cwd: folder });
     expect([refused.status, errorCode(refused)]).toEqual([2, 'preflight-failed']);
     const terminal = open('drill');
-    await terminal.waitFor(asks('Nobody is at that ceremony any more'));
+    await terminal.waitFor(asks('Confirm that the other ceremony has been abandoned'));
     expect(terminal.screen()).toMatch(/run by Dana\s+Example/);
     terminal.enter('take over');
     await terminal.waitFor(asks('Share 1 of 2'));

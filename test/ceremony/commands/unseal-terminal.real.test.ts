@@ -53,7 +53,7 @@ describe('quorate unseal at a terminal', () => {
     const { code } = await terminal.exit;
     expect(code).toBe(2);
     expect(terminal.screen()).toContain('deadline-passed');
-    expect(terminal.screen()).toContain('given by Alice Example');
+    expect(terminal.screen()).toContain('submitted by Alice Example');
     expect(await standings(shared())).toEqual([SEALED]);
   });
 
@@ -166,7 +166,7 @@ describe('quorate unseal at a terminal', () => {
     const refused = await quorate(['unseal', '--share-fd', '0'], { cwd: folder, input: share(0) });
     expect([refused.status, refused.stdout.replace(/\s+/g, ' ')]).toEqual([
       3,
-      expect.stringMatching(/wants 3 of 5 shares, not 2 of 5.*--unlisted-share/),
+      expect.stringMatching(/expects 3 of 5 shares, not 2 of 5.*--unlisted-share/),
     ]);
     const terminal = open('unseal', '--unlisted-share');
     await give(terminal, 1, 0, share(0));
@@ -185,7 +185,7 @@ describe('quorate unseal at a terminal', () => {
     expect((await terminal.exit).code).toBe(130);
     const { lines } = await lastRecord(folder);
     expect(lines.find((line) => line.event === 'exception')).toMatchObject({
-      decision: 'given to the peers after a typed confirmation',
+      decision: 'submitted to the peers after a typed confirmation',
     });
     expectNothingOf(terminal, share(0));
   });

@@ -82,7 +82,7 @@ describe('a rotation in which nobody answers', () => {
     });
     expect(await codeOf(ceremony.start())).toBe('deadline-passed');
     expect(underWay(servers)).toEqual([]);
-    expect(ceremony.said.join('\n')).toMatch(/too long; given by .*\. What this ceremony has under way is cancelled/);
+    expect(ceremony.said.join('\n')).toMatch(/submitted by .*\. This ceremony's operations in progress are cancelled/);
     await ceremony.resume();
     await expectDone(ceremony);
   });
@@ -98,7 +98,7 @@ describe('a rotation in which nobody answers', () => {
       },
     });
     expect(await codeOf(ceremony.start())).toBe('deadline-passed');
-    expect(ceremony.said.join('\n')).toContain('Nothing is cancelled: the last call of the rotation is not settled');
+    expect(ceremony.said.join('\n')).toContain('Nothing is cancelled, because the outcome');
     await ceremony.resume();
     expect(liveBy(await expectDone(ceremony))).toBe('a share drill');
   });

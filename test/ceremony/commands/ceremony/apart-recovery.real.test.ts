@@ -85,7 +85,7 @@ describe('a drill of recovery shares', () => {
     expect(desk.screen()).toContain('deadline-passed');
     expect(await underWay(apart.live, INIT)).toEqual([]);
     expect((await events('exception')).at(-1)).toMatchObject({
-      happened: expect.stringContaining('none came') as string,
+      happened: expect.stringContaining('timed out') as string,
     });
     const lock = await ask('GET', 'quorate/data/ceremony-lock');
     expect(at(lock.body, 'data', 'data', 'ceremony')).toBe('');

@@ -52,7 +52,7 @@ describe('quorate snapshot restore --in-place, with one peer', () => {
     expect(unwrap((await desk.run('snapshot', 'restore', file)).stderr)).toContain('add --in-place');
     expect(errorCode(await desk.run('snapshot', 'restore', file, '--in-place'))).toBe('terminal-needed');
     const refused = await (await createOperationsDesk(live)).run('snapshot', 'restore', file, ...IN_PLACE);
-    expect(unwrap(refused.stderr)).toContain('lacks update on sys/storage/raft/snapshot');
+    expect(unwrap(refused.stderr)).toContain('lacks the update capability on sys/storage/raft/snapshot');
     expect(await valueOf(live)).toBe('later');
   });
 

@@ -111,7 +111,7 @@ describe('quorate snapshot restore, onto new servers', () => {
     expect((await right.run('unseal', ...right.shares)).status).toBe(0);
     await writeFile(join(desk.folder, 'prod.roster.yaml'), renderRoster(roster));
     const resumed = await desk.resume();
-    expect(unwrap(resumed.stderr), resumed.stderr).toContain('The roster stays as it is');
+    expect(unwrap(resumed.stderr), resumed.stderr).toContain('The roster is unchanged');
     expect([resumed.status, (await loadRoster(join(desk.folder, 'prod.roster.yaml'))).generation]).toEqual([0, 2]);
   });
 
