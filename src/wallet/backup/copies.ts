@@ -100,7 +100,7 @@ export async function ensureCopies(
   if (failure === undefined) return { report, copies };
   if (copies.length === 0) throw failure;
   await publishBackup(node, report);
-  const good = `The backup was read back from ${copies.map(({ folder }) => folder).join(', ')}.`;
+  const good = `The backup was verified in ${copies.map(({ folder }) => folder).join(', ')}.`;
   throw new QuorateError(failure.code, failure.message, { hint: `${good} ${failure.hint ?? ''}` });
 }
 
@@ -187,8 +187,8 @@ export async function isOffDisk(folder: string, home: string): Promise<boolean> 
   });
   const own = await realpath(home);
   if (`${real}/`.startsWith(`${own}/`)) {
-    throw new QuorateError('policy', `the backup folder ${folder} is inside the node's own folder`, {
-      hint: 'A backup must outlive the node. Name a folder on other storage.',
+    throw new QuorateError('policy', `the backup folder ${folder} is inside the node's home folder`, {
+      hint: 'Use a folder on separate storage, so that the backup survives the loss of the node.',
     });
   }
   return (await stat(real)).dev !== (await stat(own)).dev;

@@ -113,13 +113,13 @@ async function loadCustodianKeys(
       const { name, pgp } = custodian;
       const key = await openpgp.checkPublicKey(await readKey(pgp.file), options).catch((error: unknown) => {
         if (!isQuorateError(error, 'key-unusable')) throw error;
-        throw new QuorateError('key-unusable', `${pgp.file}, the key of ${name}: ${error.message}`, {
+        throw new QuorateError('key-unusable', `cannot use ${name}'s OpenPGP key ${pgp.file}: ${error.message}`, {
           hint: error.hint,
         });
       });
       if (key.fingerprint === pgp.fingerprint) return { custodian, key };
-      throw new QuorateError('key-unusable', `${pgp.file} does not hold the key that quorate.yaml pins for ${name}`, {
-        hint: `Its fingerprint is ${key.fingerprint}. Ask ${name} which one is right.`,
+      throw new QuorateError('key-unusable', `${pgp.file} does not contain the key that quorate.yaml pins for ${name}`, {
+        hint: `The file's key has the fingerprint ${key.fingerprint}. Ask ${name} which fingerprint is correct.`,
       });
     }),
   );

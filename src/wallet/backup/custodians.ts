@@ -15,9 +15,9 @@ export function assertSeparateCustodians(
         if (other === node) continue;
         throw new QuorateError(
           'policy',
-          `${custodian.name}, or their key, serves the backups of both ${other} and ${node} of ${wallet}`,
+          `${custodian.name} (or their key) is a backup custodian of both ${other} and ${node} of ${wallet}`,
           {
-            hint: 'Give each node its own custodians: people who open two backups have two shares.',
+            hint: 'Give each node different custodians: anyone who can decrypt two backups has two key shares.',
           },
         );
       }

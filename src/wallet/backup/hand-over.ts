@@ -53,9 +53,9 @@ export function verifyRecipient(wallet: Wallet, backup: SignedManifest, request:
   if (isSignedWith(FORMAT, signed, wallet.nodes.get(node))) return;
   throw new QuorateError(
     'invitation-invalid',
-    `the invitation was not signed by the key that your quorate.yaml has for ${node}`,
+    `the invitation was not signed with ${node}'s signing key in your quorate.yaml`,
     {
-      hint: 'Give no piece. If the node has a new key, first get the reviewed quorate.yaml from its usual source.',
+      hint: 'Do not submit your backup piece. If the node has a new key, first get the reviewed quorate.yaml from its usual source.',
     },
   );
 }

@@ -62,7 +62,7 @@ export function renderManifest(manifest: Manifest): string {
 /** @throws QuorateError `backup-invalid`. */
 export function parseManifest(text: string, signature: string): SignedManifest {
   const result = v.safeParse(v.pipe(v.string(), v.parseJson(), manifestSchema), text);
-  if (!result.success) throw invalidBackup(`${MANIFEST_FILE} is damaged, or is not the manifest of a backup`);
+  if (!result.success) throw invalidBackup(`${MANIFEST_FILE} is corrupt, or is not a backup manifest`);
   return { manifest: result.output, text, signature: signature.trim(), hash: hashOf(text) };
 }
 
@@ -71,7 +71,7 @@ export async function readManifest(folder: string): Promise<SignedManifest> {
   const text = await readBounded(join(folder, MANIFEST_FILE), MAX_MANIFEST_BYTES).catch((error: unknown) => {
     if (!isQuorateError(error, 'file-missing')) throw error;
     throw new QuorateError('file-missing', `${folder} has no ${MANIFEST_FILE}`, {
-      hint: 'Name the folder of one backup. It is called WALLET-NODE-epoch-N-ID.',
+      hint: 'Specify the folder of a single backup, named WALLET-NODE-epoch-N-ID.',
     });
   });
   const decode = (bytes: Uint8Array): string => new TextDecoder().decode(asWritten(bytes));
@@ -86,17 +86,17 @@ export async function readManifest(folder: string): Promise<SignedManifest> {
 export function verifyManifest(wallet: Wallet, { manifest, text, signature }: SignedManifest): EpochView {
   const { wallet: name, node, epoch, hash } = manifest.header;
   if (name !== wallet.name)
-    throw invalidBackup(`this backup is of the wallet ${name}`, 'Use the backup of this wallet.');
+    throw invalidBackup(`this backup belongs to the wallet ${name}`, 'Use the backup of this wallet.');
   if (!isSignedByNode(wallet, BACKUP_FORMAT, { node, text, signature }, epoch)) {
     throw invalidBackup(
-      `the manifest was changed, or was not signed by a key that quorate.yaml has for ${node}`,
-      'Use another copy. If the node has a new signing key, its old one must be in former-signing-keys.',
+      `the backup manifest was modified, or was not signed with one of ${node}'s keys in quorate.yaml`,
+      'Use another copy. If the node has a new signing key, add the old key to former-signing-keys.',
     );
   }
   const view = viewOf(wallet, manifest.statements).epochs.get(epoch);
   if (view !== undefined && committedHeader(wallet, view, node)?.hash === hash) return view;
   throw invalidBackup(
-    `the manifest has no commit record of epoch ${epoch} by the nodes in quorate.yaml`,
+    `the backup manifest has no commit record for epoch ${epoch} signed by the nodes in quorate.yaml`,
     'Use the quorate.yaml with the nodes and signing keys of that epoch.',
   );
 }
@@ -109,7 +109,7 @@ export async function readBackupFile(folder: string, file: string, hash?: string
   if (hash === undefined || sha256(bytes) === hash) return bytes;
   const normalised = asWritten(bytes);
   if (sha256(normalised) === hash) return normalised;
-  throw invalidBackup(`${join(folder, file)} is damaged: it does not match the manifest`);
+  throw invalidBackup(`${join(folder, file)} is corrupt: its checksum does not match the manifest`);
 }
 
 /** The path and the hash of each encrypted file of a backup. */

@@ -40,7 +40,7 @@ function decodePiece(piece: Secret): Uint8Array | undefined {
 export function findCustodian({ custodians }: Manifest, name: string): ManifestCustodian {
   const found = custodians.find((one) => pieceName(one.name) === pieceName(name.normalize('NFC')));
   if (found !== undefined) return found;
-  throw new QuorateError('share-owner', 'this backup has no custodian of that name', {
+  throw new QuorateError('share-owner', 'this backup has no custodian with that name', {
     hint: `Its custodians are ${custodians.map((one) => one.name).join(', ')}.`,
   });
 }
@@ -55,11 +55,11 @@ export function identifyPiece(
   piece: Secret,
   expected?: string,
 ): { readonly custodian: ManifestCustodian; readonly x: string } {
-  const whose = expected === undefined ? 'this' : `the input of ${expected}`;
+  const whose = expected === undefined ? 'this' : `${expected}'s input`;
   const bytes = decodePiece(piece);
   if (bytes === undefined) {
-    throw new QuorateError('share-invalid', `${whose} is not a piece of a backup`, {
-      hint: "A piece has 66 hexadecimal digits. Give the custodian's file from the backup's pieces folder.",
+    throw new QuorateError('share-invalid', `${whose} is not a valid backup piece`, {
+      hint: "A piece has 66 hexadecimal digits. Use the custodian's file from the backup's pieces folder.",
     });
   }
   const line = hexText(bytes, '\n');
@@ -70,12 +70,12 @@ export function identifyPiece(
   const custodian = manifest.custodians.find((one) => one.piece === hash);
   if (custodian === undefined) {
     const { node, epoch } = manifest.header;
-    throw new QuorateError('share-unknown', `${whose} is not a piece of this backup of ${node}, epoch ${epoch}`, {
-      hint: "Each backup has its own pieces. Give the file from this backup's pieces folder.",
+    throw new QuorateError('share-unknown', `${whose} does not belong to this backup of ${node}, epoch ${epoch}`, {
+      hint: "Each backup has different pieces. Use the file from this backup's pieces folder.",
     });
   }
   if (expected === undefined || custodian.name === expected) return { custodian, x };
-  throw new QuorateError('share-owner', `${whose} is the piece of ${custodian.name}`);
+  throw new QuorateError('share-owner', `${whose} is ${custodian.name}'s backup piece`);
 }
 
 /**
@@ -99,7 +99,7 @@ export async function openBackup(
     passphrase.wipe();
   });
   if (salted === undefined)
-    throw invalidBackup(`the pieces do not open ${SHARES_FILE}`, 'Use the backup of another epoch.');
+    throw invalidBackup(`cannot decrypt ${SHARES_FILE} with the custodians' pieces`, 'Use the backup of another epoch.');
   try {
     assertSaltedShare(salted, manifest.header);
     return salted;

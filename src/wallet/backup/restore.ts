@@ -22,13 +22,13 @@ export interface RestoreState {
 export async function inspectRestore(wallet: Wallet, node: Node, signed: SignedManifest): Promise<RestoreState> {
   const { header } = signed.manifest;
   if (header.node !== node.name) {
-    throw invalidBackup(`this backup is of the node ${header.node}`, 'A share is only ever restored on its own node.');
+    throw invalidBackup(`this backup belongs to the node ${header.node}`, 'Restore a share only on the node that it belongs to.');
   }
   const { commit } = verifyManifest(wallet, signed);
   const view = viewOf(wallet, await node.store.statements());
   const stored = view.epochs.get(header.epoch);
   if (stored?.commit !== undefined && stored.commit !== commit) {
-    throw invalidBackup(`the nodes committed other shares as epoch ${header.epoch}`, 'Use the backup of this wallet.');
+    throw invalidBackup(`the backup does not match the shares that the nodes committed as epoch ${header.epoch}`, 'Use the backup of this wallet.');
   }
   const committed = Math.max(view.committed, (await stateOf(node)).committed);
   const isInStore = stored?.commit !== undefined;
@@ -64,7 +64,7 @@ export function restoreShare(wallet: Wallet, node: Node, manifest: Manifest, sal
     await node.store.publish(statements);
     const { current } = await committedEpoch(wallet, node);
     if (committedHeader(wallet, current, node.name)?.hash !== header.hash) {
-      throw conflict(wallet, header.epoch, `the backup is not of the committed epoch, ${current.epoch}`);
+      throw conflict(wallet, header.epoch, `the backup is not from the committed epoch (${current.epoch})`);
     }
     if (!(await canRead(wallet, node, current))) {
       const text = await sealSalted(salted, header, await node.keys.make(header.epoch));

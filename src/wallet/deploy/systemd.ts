@@ -64,11 +64,11 @@ export function nodeUnit(deployment: NodeDeployment, { quorate, login, programNo
     ...(deployment.tlsRoots === undefined ? [] : [`Wants=${RENEWAL}.timer`]),
     '',
     '[Service]',
-    '# READY=1 is sent by the program, or by systemd-notify, which quorate runs just before it becomes the program.',
+    '# READY=1 is sent by the program, or by systemd-notify, which quorate runs just before it starts the program.',
     'Type=notify',
     `NotifyAccess=${programNotifies ? 'main' : 'all'}`,
     `TimeoutStartSec=${wait + 60}`,
-    "# For any exit status: that of the program cannot be told from quorate's.",
+    "# Restart on any failure: the program's exit status cannot be distinguished from quorate's.",
     'Restart=on-failure',
     'RestartSec=10',
     ...OWN_FOLDERS,
@@ -99,7 +99,7 @@ const OWN_FOLDERS = [
   'WorkingDirectory=%S/quorate',
 ];
 const TLS_FOLDERS = [
-  '# Its certificate for the other nodes, in memory. It stays when one of the two units that write it ends.',
+  "# The node's TLS certificate, in memory. The folder is kept when either of the two units that write it stops.",
   `RuntimeDirectory=${TLS_FOLDER.slice('/run/'.length)}`,
   'RuntimeDirectoryMode=0700',
   'RuntimeDirectoryPreserve=yes',
@@ -107,7 +107,7 @@ const TLS_FOLDERS = [
 const KEYS = [
   '# The signing key, if /etc/credstore has it under this name. Otherwise it is in the state directory, or in an HSM.',
   'LoadCredential=quorate-signing-key',
-  "# The HSM's PIN, from there too.",
+  "# The HSM's PIN, also from /etc/credstore.",
   'LoadCredential=quorate-pin',
 ];
 
@@ -130,7 +130,7 @@ export function renewalUnit(deployment: NodeDeployment, quorate: string, reloads
     startLine([quorate, 'node', 'tls', wallet, '--output', TLS_FOLDER]),
     ...(reloads
       ? [
-          '# As root: tells the program, if it runs.',
+          '# Runs as root: reloads the program, if it is running.',
           'ExecStartPost=+/usr/bin/systemctl try-reload-or-restart quorate-node.service',
         ]
       : []),

@@ -119,8 +119,8 @@ async function must(session: Session, path: string, body: object): Promise<unkno
   if (reply.status >= 200 && reply.status < 300) return reply.body;
   throw new QuorateError(
     'server-error',
-    `the temporary server answered ${path} with status ${reply.status}: ${reply.errors.join('; ')}`,
-    { hint: 'The exports contain something that this version of the server does not accept.' },
+    `the temporary server returned status ${reply.status} for ${path}: ${reply.errors.join('; ')}`,
+    { hint: 'Check the server version: it rejects a policy or namespace in the exports.' },
   );
 }
 

@@ -182,7 +182,7 @@ export function parseExport(content: string, file: string): SeparationExport {
     'document-invalid',
     `${file} is not in the format ${EXPORT_FORMAT}${place === null ? '' : ` (at ${place})`}`,
     {
-      hint: 'quorate separation export writes such files. Is it incomplete, or from another version?',
+      hint: 'Create the file with quorate separation export. This file may be incomplete, or from another version.',
     },
   );
 }

@@ -106,11 +106,11 @@ export async function findLeftovers(
     if (owner !== undefined) continue;
     if (!isGenerated)
       warn(
-        `the policy ${name} belongs to no node here, and was kept because it was edited by hand. Delete it if it is unused.`,
+        `the policy ${name} belongs to no node in this namespace, and was kept because it was edited manually. Delete it if it is unused.`,
       );
     else if (isInUse)
       warn(
-        `the policy ${name} belongs to no node here, and was kept because a node's role may need it. Give that role the node's current policy.`,
+        `the policy ${name} belongs to no node in this namespace, and was kept because a node's role may need it. Give that role the node's current policy.`,
       );
     else result.leftovers.push({ path: policyPath(name), lines: [] });
   }

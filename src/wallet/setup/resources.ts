@@ -83,9 +83,9 @@ function roleResources(
   if (auth !== undefined && auth.method !== role.method) {
     throw new QuorateError(
       'policy',
-      `${node} of ${wallet} logs in with ${auth.method}, but its role is for ${role.method}`,
+      `${node} of ${wallet} uses the ${auth.method} auth method, but its role is for ${role.method}`,
       {
-        hint: 'Use the same method in auth and role of the node in quorate.yaml.',
+        hint: "Use the same method in the node's auth and role settings in quorate.yaml.",
       },
     );
   }

@@ -78,7 +78,7 @@ export async function issueSecretId(target: SecretIdFile, signal: AbortSignal): 
       const { secret_id: secretId, secret_id_accessor: issued } = data ?? {};
       if (typeof issued === 'string') accessor = issued;
       if (typeof secretId !== 'string') {
-        throw new QuorateError('server-response', `the reply to POST ${rolePath}/secret-id has no secret id`);
+        throw new QuorateError('server-response', `the response to POST ${rolePath}/secret-id contains no secret id`);
       }
       await handle.writeFile(secretId);
     });

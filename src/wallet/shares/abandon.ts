@@ -41,7 +41,7 @@ export async function abandonEpoch(wallet: Wallet, node: Node, view: WalletView,
   const state = await stateOf(node);
   const signed = lastSigned(state);
   if (epoch <= state.committed || epoch === signed || view.epochs.get(epoch)?.votes.has(node.name) === true) {
-    throw conflict(wallet, epoch, 'this node has already signed its commit record, which cannot be undone');
+    throw conflict(wallet, epoch, "this node has already signed the epoch's commit record, which cannot be undone");
   }
   if (signed > epoch) throw conflict(wallet, epoch, 'a later epoch is in progress');
   const open = findOpenVote(node.name, state, view);

@@ -137,9 +137,9 @@ function assumedState(wallet: Wallet, node: string, view: WalletView, missing: M
     if (away.length > 0) {
       throw new QuorateError(
         'state-missing',
-        `${node} has no state, and the export lacks the store of ${away.join(', ')}`,
+        `${node} has no local state, and the export lacks the store of ${away.join(', ')}`,
         {
-          hint: 'Export it again (quorate shares status --export) when the stores of all other nodes can be reached.',
+          hint: 'Export it again (quorate shares status --export) when the stores of all other nodes are reachable.',
         },
       );
     }

@@ -68,7 +68,7 @@ function fitsOn<P extends Point<P>>(
   const points = pointsOf(curve, header);
   const scalar = scalarOf(share, order);
   if (scalar === undefined || scalar >= curve.Fn.ORDER) {
-    throw new QuorateError('share-invalid', 'the share is not a valid scalar of its scheme’s curve', {
+    throw new QuorateError('share-invalid', "the share is not a valid scalar for its scheme's curve", {
       hint: `It must have 32 bytes, ${order}-endian, and be between zero and the order of the group. It has ${counted(share.length, 'byte', 'bytes')}.`,
     });
   }
@@ -79,14 +79,14 @@ function publicOn<P extends Point<P>>(curve: Curve<P>, header: Public): string {
   const points = pointsOf(curve, header);
   const [key] = points;
   if (key === undefined || key.equals(curve.ZERO) || publicShare(curve, points, header.index).equals(curve.ZERO)) {
-    throw mismatch('the public commitment is that of a zero key or share');
+    throw mismatch('the public commitment corresponds to a key or share of zero');
   }
   return key.toHex();
 }
 
 function pointsOf<P extends Point<P>>(curve: Curve<P>, { threshold, commitment }: Public): readonly P[] {
   if (commitment.length !== threshold) {
-    throw mismatch(`a threshold of ${threshold} needs as many points in the commitment, not ${commitment.length}`);
+    throw mismatch(`a threshold of ${threshold} requires ${threshold} points in the commitment, not ${commitment.length}`);
   }
   try {
     return commitment.map((hex) => {
@@ -107,7 +107,7 @@ function publicShare<P extends Point<P>>(curve: Curve<P>, points: readonly P[], 
       'commitment-mismatch',
       'the index of a Feldman share must be above 0 and below the group order',
       {
-        hint: 'Give the x-coordinate of the share. A library that counts parties from 0 usually evaluates at the id plus 1.',
+        hint: "Use the share's x-coordinate. If the MPC library numbers parties from 0, this is usually the party id plus 1.",
       },
     );
   }
@@ -131,6 +131,6 @@ function scalarOf(share: Uint8Array, order: 'big' | 'little'): bigint | undefine
 
 function mismatch(what: string): QuorateError {
   return new QuorateError('commitment-mismatch', what, {
-    hint: 'The protocol produced inconsistent shares. Do not use them: run the refresh again on all nodes.',
+    hint: 'Do not use these shares: the MPC protocol produced inconsistent ones. Run the refresh again on all nodes.',
   });
 }

@@ -72,7 +72,7 @@ const INFO = new TextEncoder().encode(SHARE.format);
 /** @throws QuorateError `share-invalid` for a share that is empty or too large. */
 export function assertShareSize({ length }: Uint8Array): void {
   if (length > 0 && length <= MAX_SHARE_BYTES) return;
-  throw new QuorateError('share-invalid', `a key share has 1 to ${MAX_SHARE_BYTES} bytes, and this one has ${length}`, {
+  throw new QuorateError('share-invalid', `a key share must have 1 to ${MAX_SHARE_BYTES} bytes, but this one has ${length}`, {
     hint: 'Check that the program succeeded, and that this is the right file or file descriptor.',
   });
 }
@@ -109,8 +109,8 @@ export async function sealSalted(salted: Uint8Array, header: Header, key: string
 export async function openSalted(envelope: Signed, opener: Opener): Promise<Uint8Array> {
   const { header, key, enc, ciphertext } = readSigned(SHARE, envelope);
   if (key !== opener.key) {
-    throw new QuorateError('share-undecryptable', 'the key share was encrypted for another key', {
-      hint: `It is of ${header.wallet}, epoch ${header.epoch}. Check that this is the right node, with that epoch's key.`,
+    throw new QuorateError('share-undecryptable', 'the key share was encrypted to a different key', {
+      hint: `Check that this is the right node, and that it has the key for ${header.wallet}, epoch ${header.epoch}.`,
     });
   }
   const sealed = { enc: bytes(enc), ciphertext: bytes(ciphertext) };
@@ -133,7 +133,7 @@ export function withoutSalt(salted: Uint8Array): Uint8Array {
 export function assertSaltedShare(salted: Uint8Array, header: Header): void {
   if (salted.length > SALT_LENGTH && sha256(salted) === header.hash) return;
   throw new QuorateError('share-invalid', 'the key share does not match its header', {
-    hint: 'The program that encrypted it is broken. Do not start the node with it.',
+    hint: 'Do not start the node with this share: the program that encrypted it is faulty.',
   });
 }
 

@@ -257,11 +257,11 @@ export function commitOf(wallet: Wallet, view: EpochView): v.InferOutput<typeof 
     if (found.header.from !== first.found.header.from) {
       const hint =
         'Nothing was committed. Run quorate shares revert or quorate shares restore --go-back with the same epoch on every node.';
-      throw conflict(wallet, view.epoch, `${node} and ${first.node} did not go back to the same epoch`, hint);
+      throw conflict(wallet, view.epoch, `${node} and ${first.node} did not revert to the same epoch`, hint);
     }
     if (describeSet(found.header) !== describeSet(first.found.header) || found.header.threshold !== wallet.threshold) {
       const what = found.header.run === first.found.header.run ? 'sets' : 'runs';
-      throw conflict(wallet, view.epoch, `${node} and ${first.node} staged shares of different ${what}`);
+      throw conflict(wallet, view.epoch, `${node} and ${first.node} staged shares from different ${what}`);
     }
     if (indices.has(found.header.index))
       throw conflict(wallet, view.epoch, `two nodes staged shares with the same index`);
@@ -400,7 +400,7 @@ function settle(wallet: Wallet, draft: Draft): void {
     throw conflict(
       wallet,
       draft.epoch,
-      'every node has signed two commit records for it',
+      'every node has signed two different commit records for this epoch',
       'Do not start the nodes: either all their states were rolled back, or all their keys were stolen.',
     );
   }
@@ -428,7 +428,7 @@ function conflict(
   wallet: Wallet,
   epoch: number,
   what: string,
-  hint = 'Nothing was committed. Run the protocol again on all nodes: quorate shares put without --epoch abandons this ' +
+  hint = 'Nothing was committed. Run the MPC protocol again on all nodes: quorate shares put without --epoch abandons this ' +
     `epoch, and so does quorate shares refresh ${wallet.name} --node NODE --abandon ${epoch}.`,
 ): QuorateError {
   return new QuorateError('epoch-conflict', `${wallet.name}, epoch ${epoch}: ${what}`, { hint });

@@ -55,7 +55,7 @@ export function findProgram(name: string, path: string): string {
     }
   }
   throw new QuorateError('program-missing', `${name} ${there.length === 0 ? 'does not exist' : 'is not executable'}`, {
-    hint: 'Give its full path.',
+    hint: "Specify the program's full path.",
     exit: there.length === 0 ? 127 : 126,
   });
 }
@@ -75,7 +75,7 @@ export function findMemoryFolder(env: Readonly<Record<string, string | undefined
   }
   throw new QuorateError(
     existsSync(SHARED_MEMORY) ? 'file-invalid' : 'file-missing',
-    'there is no writable tmpfs, and shares must never reach a disk',
+    'no writable tmpfs found: key shares must never be written to disk',
     { hint: `Mount a tmpfs at ${SHARED_MEMORY}, or set XDG_RUNTIME_DIR to a folder on one.` },
   );
 }
@@ -102,7 +102,7 @@ export function becomeProgram(
     try {
       // Node keeps only descriptors 0 to 2 open over execve: the lowest free one, 0, carries the file to the shell.
       closeSync(0);
-      if (openSync(path, constants.O_RDONLY) !== 0) throw new QuorateError('bug', 'standard input was not free');
+      if (openSync(path, constants.O_RDONLY) !== 0) throw new QuorateError('bug', 'cannot reuse the standard input descriptor to pass the shares');
     } finally {
       unlinkSync(path);
     }
@@ -112,7 +112,7 @@ export function becomeProgram(
     bytes.fill(0);
   }
   if (process.execve === undefined)
-    throw new QuorateError('program-failed', 'this version of Node.js cannot become another program');
+    throw new QuorateError('program-failed', 'cannot start the program: this version of Node.js does not support process.execve');
   const script = `exec "$@" ${SHARES_DESCRIPTOR}<&0 </dev/null`;
   process.execve('/bin/sh', ['sh', '-c', script, 'sh', file, ...args], {
     ...env,
@@ -131,7 +131,7 @@ export function isInMemory(folder: string): boolean {
 /** @throws QuorateError `file-invalid` unless the folder is in memory. */
 export function refuseDisk(folder: string): void {
   if (!isInMemory(folder)) {
-    throw new QuorateError('file-invalid', `${folder} is on a disk, where shares must never be stored`, {
+    throw new QuorateError('file-invalid', `${folder} is on a disk: key shares must never be written to disk`, {
       hint: 'Use a tmpfs, such as a RuntimeDirectory under /run.',
     });
   }

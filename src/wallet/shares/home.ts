@@ -106,7 +106,7 @@ export async function fileKeys(home: string, wallet: string, credentials?: strin
         if (!isQuorateError(error, 'file-exists')) throw error;
       });
       const opener = await read(epoch);
-      if (opener === undefined) throw new QuorateError('file-missing', `${fileOf(epoch)} has disappeared`);
+      if (opener === undefined) throw new QuorateError('file-missing', `${fileOf(epoch)} disappeared after it was created`);
       return opener.key;
     },
     epochs: async () => {
@@ -141,7 +141,7 @@ export function stateFile(home: string, wallet: string): NodeStateFile {
       const result = v.safeParse(v.pipe(v.string(), v.parseJson(), v.array(publishedSchema)), text ?? '[]');
       if (result.success) return result.output;
       throw new QuorateError('file-invalid', `${recordFile} is not a valid commit record`, {
-        hint: 'Use the copy of another node, or restore a backup, which has one too.',
+        hint: "Copy the file from another node, or restore a backup, which also contains the commit record.",
       });
     },
     writeRecord: (record) => replaceFile(recordFile, `${JSON.stringify(record)}\n`),
@@ -150,15 +150,15 @@ export function stateFile(home: string, wallet: string): NodeStateFile {
 }
 
 function busy(): QuorateError {
-  return new QuorateError('node-busy', 'another process of this node is using its state', {
-    hint: 'Is a quorate shares or quorate node boot on this machine stuck? End it, and try again: nothing is lost.',
+  return new QuorateError('node-busy', "another quorate process holds the lock on this node's state", {
+    hint: 'Stop any hung quorate shares or quorate node boot process on this machine, and try again. Nothing is lost.',
   });
 }
 
 function readState(file: string, text: string): NodeState {
   const result = v.safeParse(v.pipe(v.string(), v.parseJson(), stateSchema), text);
   if (result.success) return result.output;
-  throw new QuorateError('file-invalid', `${file} is not a valid node state`, {
+  throw new QuorateError('file-invalid', `${file} is not a valid node state file`, {
     hint: 'Do not delete it: without it, the node cannot detect whether the store was rolled back.',
   });
 }

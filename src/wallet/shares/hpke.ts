@@ -105,7 +105,7 @@ function openerOf(
       } catch (error) {
         if (error instanceof Error && error.cause instanceof QuorateError) throw error.cause; // the token's own
         throw new QuorateError('share-undecryptable', 'the key share cannot be decrypted with this key', {
-          hint: 'It was encrypted to another key or another epoch, or it was changed since.',
+          hint: "Check the node's keys: the share was encrypted to another key or epoch, or was modified later.",
         });
       } finally {
         for (const secret of secrets) secret.fill(0);
@@ -180,7 +180,7 @@ function schemeOf(key: KeyObject): EncryptionScheme {
 }
 
 function unusable(): QuorateError {
-  return new QuorateError('key-unusable', 'this is no encryption key that quorate can use', {
-    hint: 'A node’s key of an epoch is "x25519:" or "p256:" and base64.',
+  return new QuorateError('key-unusable', 'the encryption key is invalid or of an unsupported type', {
+    hint: 'Use an X25519 or P-256 key, written as "x25519:" or "p256:" and base64.',
   });
 }

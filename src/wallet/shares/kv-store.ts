@@ -137,8 +137,8 @@ export function withEnvelope(
   const same = there.find((one) => epochOf(one) === epoch);
   if (same?.text === envelope.text) return there;
   if (same !== undefined) {
-    throw new QuorateError('epoch-conflict', `${wallet}: another share of epoch ${epoch} is stored`, {
-      hint: 'quorate shares status shows what each node has stated.',
+    throw new QuorateError('epoch-conflict', `${wallet}: a different share is already stored for epoch ${epoch}`, {
+      hint: "Run quorate shares status to see each node's progress.",
     });
   }
   return [...there, envelope].sort((a, b) => epochOf(a) - epochOf(b));
@@ -189,7 +189,7 @@ function parsed<S extends v.GenericSchema>(schema: S, data: unknown, what: strin
   const result = v.safeParse(schema, data);
   if (result.success) return result.output;
   throw new QuorateError('statement-invalid', `the store does not contain a valid list of ${what}`, {
-    hint: 'Somebody else is writing there. Restore the previous version, and check the policies.',
+    hint: 'Another client has written to the store. Restore the previous KV version, and check the policies.',
   });
 }
 

@@ -35,7 +35,7 @@ export function withStatements(
       'statement-invalid',
       `${wallet.name}: the new statements are not signed by a node of this wallet`,
       {
-        hint: 'Does quorate.yaml have the signing key of this node?',
+        hint: "Check that quorate.yaml has this node's signing key.",
       },
     );
   }

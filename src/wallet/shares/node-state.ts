@@ -14,11 +14,11 @@ export async function stateOf(node: Node): Promise<NodeState> {
 export function missingState(node: string): QuorateError {
   return new QuorateError(
     'state-missing',
-    `${node} has no state, so it cannot detect whether the store was rolled back`,
+    `${node} has no local state, so it cannot detect whether its store was rolled back`,
     {
       hint:
         'Restore its state file. Or have an operator run quorate shares status --export FILE, and start this node once with ' +
-        'quorate node boot --acknowledgements FILE. Only a node that never had a share may use --first-boot there.',
+        'quorate node boot --acknowledgements FILE. Use --first-boot only on a node that has never had a share.',
     },
   );
 }
@@ -33,20 +33,20 @@ export function followed(wallet: Wallet, state: NodeState, view: WalletView): Wa
     ...[...view.epochs.values()].filter((one) => follows(wallet, state, one)).map(({ epoch }) => epoch),
   );
   if (committed >= state.committed) return { ...view, committed };
-  const what = `${wallet.name}: the store has epoch ${committed}, but this node already used ${state.committed}`;
+  const what = `${wallet.name}: the store is at epoch ${committed}, but this node has already used epoch ${state.committed}`;
   if (view.rejected > 0) {
     const rejected = counted(view.rejected, 'statement', 'statements');
     throw new QuorateError('epoch-stale', `${what}; ignored ${rejected} with an invalid signature or content`, {
       hint:
-        'Put the nodes and signing keys with which the epoch was committed back into quorate.yaml. To change a key, use ' +
-        'quorate shares replace-key; other nodes need a new wallet. If nothing was changed, the store was rolled back: ' +
+        'Restore the nodes and signing keys that committed the epoch in quorate.yaml. To change a key, use ' +
+        'quorate shares replace-key; to change the nodes, create a new wallet. If nothing was changed, the store was rolled back: ' +
         'quorate shares refresh restores the commit record.',
     });
   }
   throw new QuorateError('epoch-stale', what, {
     hint:
-      'The store was rolled back; find out who did it. An operator restores the commit record with quorate shares ' +
-      `refresh. If no store has it: quorate shares refresh ${wallet.name} --node NODE --republish`,
+      'The store was rolled back; find out who did it. Have an operator restore the commit record with quorate shares ' +
+      `refresh. If no store has it, run: quorate shares refresh ${wallet.name} --node NODE --republish`,
   });
 }
 
@@ -72,7 +72,7 @@ export async function committedEpoch(
 export function requireCommitted(wallet: Wallet, view: WalletView): EpochView {
   const current = view.epochs.get(view.committed);
   if (current?.commit !== undefined) return current;
-  const unknownKeys = 'If it had one, a signing key in quorate.yaml was changed without quorate shares replace-key.';
+  const unknownKeys = 'If an epoch was committed before, a signing key in quorate.yaml was changed without quorate shares replace-key.';
   throw new QuorateError('epoch-uncommitted', `${wallet.name} has no committed epoch yet`, {
     hint: `First stage the share of every node with quorate shares put, then run quorate shares refresh.${view.rejected > 0 ? ` ${unknownKeys}` : ''}`,
   });
@@ -103,7 +103,7 @@ export async function rememberCommitted(wallet: Wallet, node: Node, current: Epo
   const state = await node.state.read();
   if (state !== undefined && state.committed >= epoch) return;
   if (state !== undefined && !follows(wallet, state, current)) {
-    throw new QuorateError('node-busy', `${node.name} has signed a later epoch than ${epoch} in the meantime`, {
+    throw new QuorateError('node-busy', `${node.name} has signed an epoch later than ${epoch} in the meantime`, {
       hint: 'Try again.',
     });
   }
@@ -126,7 +126,7 @@ export async function republishRecord(wallet: Wallet, node: Node): Promise<numbe
   const { committed } = viewOf(wallet, record);
   if (committed === 0) {
     throw new QuorateError('epoch-stale', `${node.name} has no copy of a commit record of ${wallet.name}`, {
-      hint: 'Run this on another node, or restore a snapshot of a cluster from after the last refresh.',
+      hint: 'Run this command on another node, or restore a cluster snapshot taken after the last refresh.',
     });
   }
   await node.store.publish(record);
@@ -136,7 +136,7 @@ export async function republishRecord(wallet: Wallet, node: Node): Promise<numbe
 /** What this node may not do, or cannot. */
 export function conflict(wallet: Wallet, epoch: number, what: string): QuorateError {
   return new QuorateError('epoch-conflict', `${wallet.name}, epoch ${epoch}: ${what}`, {
-    hint: 'quorate shares status shows what each node has stated.',
+    hint: "Run quorate shares status to see each node's progress.",
   });
 }
 

@@ -110,8 +110,8 @@ export async function ownEnvelope(wallet: Wallet, node: Node, epoch: number): Pr
   const { header } = readSigned(SHARE, one);
   const isOwn = one.node === node.name && header.node === node.name && header.wallet === wallet.name;
   if (isOwn && isSignedByNode(wallet, SHARE.format, one, epoch)) return one;
-  throw new QuorateError('statement-invalid', `the share of ${node.name} in the store was not signed by ${node.name}`, {
-    hint: 'Somebody else wrote it. Do not start the node, and find out who can write there.',
+  throw new QuorateError('statement-invalid', `${node.name}'s stored share was not signed by ${node.name}`, {
+    hint: 'Do not start the node: another client wrote this share. Find out who can write to the store.',
   });
 }
 
@@ -160,15 +160,15 @@ async function recoveryHint(wallet: Wallet, node: Node, epoch: number | EpochVie
       ? ['Restore its backup of this epoch with quorate shares restore, or else an earlier one with --go-back.']
       : []),
     ...((await node.keys.epochs()).includes(previous)
-      ? [`All nodes can go back together: quorate shares revert ${wallet.name} --node NODE --to ${previous}.`]
+      ? [`All nodes can revert together: quorate shares revert ${wallet.name} --node NODE --to ${previous}.`]
       : []),
     ...(wallet.nodes.size > wallet.threshold
       ? ['The other nodes can still sign, and can give this node a new share in the next epoch.']
       : []),
   ];
   const copy = inStore
-    ? 'A snapshot of its cluster since the last refresh has it, and kv undelete restores a deleted entry.'
-    : 'Check --home: only the node’s folder or HSM has this key.';
+    ? "Recover the share from a cluster snapshot taken after the last refresh, or with kv undelete if it was deleted."
+    : "Check --home: only the node's folder or HSM has this key.";
   const final =
     'This wallet needs all its nodes: without this share or a backup of it, the key is lost. Delete nothing.';
   return [copy, ...(ways.length === 0 ? [final] : ways)].join(' ');

@@ -26,13 +26,13 @@ export async function gather(wallet: Wallet, reached: readonly Reached[]): Promi
   await Promise.all(
     reached.map(async ({ node, store, fault }) => {
       if (store === undefined) {
-        faults.set(node, fault ?? new Error('not reached'));
+        faults.set(node, fault ?? new Error('the store is unreachable'));
         return;
       }
       try {
         lists.set(node, await store.statements());
       } catch (error) {
-        faults.set(node, error instanceof Error ? error : new Error('not read'));
+        faults.set(node, error instanceof Error ? error : new Error('cannot read the store'));
       }
     }),
   );
@@ -103,7 +103,7 @@ export async function relay(
         await store.publish(statementsFor(node, gathered.statements));
         carried += lacks;
       } catch (error) {
-        faults.set(node, error instanceof Error ? error : new Error('not written'));
+        faults.set(node, error instanceof Error ? error : new Error('cannot write to the store'));
       }
     }),
   );

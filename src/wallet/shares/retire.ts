@@ -42,16 +42,16 @@ export function confirm(
   return node.state.exclusively(async () => {
     const { current } = await committedEpoch(wallet, node);
     if (epoch !== undefined && epoch !== current.epoch) {
-      throw conflict(wallet, epoch, `it cannot be confirmed, because the committed epoch is ${current.epoch}`);
+      throw conflict(wallet, epoch, `cannot confirm this epoch, because the committed epoch is ${current.epoch}`);
     }
     const evidence = 'type' in offered ? offered : await checkSignature(wallet, node, current, offered.signature);
     const missing = missingBackups(wallet, current);
     if (missing.length > 0) {
       throw new QuorateError(
         'backup-missing',
-        `${missing.join(', ')} reported no backup of epoch ${current.epoch} yet`,
+        `no backup of epoch ${current.epoch} has been reported by ${missing.join(', ')} yet`,
         {
-          hint: 'Run quorate shares backup there, and quorate shares refresh as an operator. Then confirm again.',
+          hint: 'Run quorate shares backup on these nodes, and quorate shares refresh as an operator. Then confirm again.',
         },
       );
     }
@@ -106,9 +106,9 @@ async function checkSignature(wallet: Wallet, node: Node, current: EpochView, si
   if (algorithm === undefined) {
     throw new QuorateError(
       'signature-invalid',
-      `this is not a signature of epoch ${current.epoch}'s challenge by the wallet's key`,
+      `the signature is not valid for epoch ${current.epoch}'s challenge and the wallet's public key`,
       {
-        hint: `Nothing was confirmed. If the new shares cannot sign, go back on all nodes: quorate shares revert ${wallet.name} --node NODE --to EPOCH.`,
+        hint: `Nothing was confirmed. If the new shares cannot sign, revert on all nodes: quorate shares revert ${wallet.name} --node NODE --to EPOCH.`,
       },
     );
   }
@@ -126,8 +126,8 @@ async function assertMadeAfterBoot(node: Node, epoch: number, signature: string)
   if (!early.includes(hash)) await node.state.write({ ...state, early: [...early, hash] });
   throw new QuorateError(
     'signature-invalid',
-    `this signature was made before ${node.name} booted with epoch ${epoch}, so its stored share did not make it`,
-    { hint: 'Restart the program of every node with quorate node boot, and have it make a new signature.' },
+    `this signature was created before ${node.name} booted with epoch ${epoch}, so it does not test the stored share`,
+    { hint: "Restart every node's program with quorate node boot, and create a new test signature." },
   );
 }
 
@@ -139,8 +139,8 @@ async function findWalletKey(wallet: Wallet, node: Node, { epoch, commitment: [k
   if (key !== undefined && other === undefined) return key;
   throw new QuorateError(
     'commitment-mismatch',
-    `the public key of ${wallet.name} is not known: epoch ${other?.epoch ?? epoch} was stored without it, or with another one`,
-    { hint: "Add the key that owns the funds to the wallet in quorate.yaml, as public-key: 'HEX'." },
+    `the public key of ${wallet.name} is unknown: epoch ${other?.epoch ?? epoch} was stored without it, or with a different key`,
+    { hint: "Add the public key that owns the funds to the wallet in quorate.yaml, as public-key: 'HEX'." },
   );
 }
 

@@ -30,7 +30,7 @@ export interface ShareDocument {
 type Refuse = (problem: string) => QuorateError;
 const asUsage: Refuse = (problem) => new QuorateError('usage', `--${problem}`);
 const asDocument: Refuse = (problem) =>
-  new QuorateError('share-invalid', `the input is not a share document: ${problem}`, {
+  new QuorateError('share-invalid', `the input is not a valid JSON share document: ${problem}`, {
     hint: 'Nothing was stored. Check that the program succeeded, and that it prints one JSON object and nothing else.',
   });
 
@@ -52,7 +52,7 @@ export function parseIndex(value: unknown, refuse = asUsage): Header['index'] {
   const index = typeof text === 'string' && /^(?:\d{1,100}|0x[0-9a-f]{1,100})$/i.test(text) ? BigInt(text) : -1n;
   if (index >= 0n && index <= MAX_INDEX) return index <= MAX_NUMERIC_INDEX ? Number(index) : index.toString();
   throw refuse(
-    'index must be a whole number of at most 256 bits, in decimal or after 0x; in JSON, a large one is a string',
+    'index must be a whole number of at most 256 bits, in decimal or 0x hexadecimal; in JSON, write a large index as a string',
   );
 }
 
@@ -80,7 +80,7 @@ export function parseShareDocument(text: string): ShareDocument {
     throw asDocument(text.trim() === '' ? 'it is empty' : 'it is not a JSON object');
   }
   const fields = parsed.output;
-  if (Object.keys(fields).some((key) => !KEYS.includes(key))) throw asDocument(`it may only have ${KEYS.join(', ')}`);
+  if (Object.keys(fields).some((key) => !KEYS.includes(key))) throw asDocument(`the only allowed keys are ${KEYS.join(', ')}`);
   const optional = <T>(key: string, parse: (value: unknown, refuse: Refuse) => T): T | undefined =>
     fields[key] === undefined ? undefined : parse(fields[key], asDocument);
   return {
@@ -90,7 +90,7 @@ export function parseShareDocument(text: string): ShareDocument {
     run: optional('run', parseRun),
     epoch: optional('epoch', (value) => {
       if (v.is(epochSchema, value)) return value;
-      throw asDocument('epoch must be a whole number from 1');
+      throw asDocument('epoch must be a positive integer');
     }),
     share: decodeShare(fields['share'], fields['shareHex']),
   };
@@ -98,7 +98,7 @@ export function parseShareDocument(text: string): ShareDocument {
 
 /** Node's decoders skip characters that they do not know, so the text is checked first. */
 function decodeShare(base64: unknown, hex: unknown): Uint8Array {
-  if ((base64 === undefined) === (hex === undefined)) throw asDocument('it needs either share or shareHex');
+  if ((base64 === undefined) === (hex === undefined)) throw asDocument('it must have either share or shareHex');
   if (hex !== undefined) {
     if (typeof hex !== 'string' || !/^(?:0x)?[0-9a-f]*$/i.test(hex) || hex.length % 2 !== 0) {
       throw asDocument('shareHex is not hexadecimal');

@@ -97,7 +97,7 @@ function parse(key: PinnedKey): KeyObject | undefined {
 }
 
 function unusable(): QuorateError {
-  return new QuorateError('key-unusable', 'this is not a signing key that quorate can use', {
-    hint: 'It must be an Ed25519 or P-256 key, written as "ed25519:" or "p256:" and base64.',
+  return new QuorateError('key-unusable', 'the signing key is invalid or of an unsupported type', {
+    hint: 'Use an Ed25519 or P-256 key, written as "ed25519:" or "p256:" and base64.',
   });
 }

@@ -51,7 +51,7 @@ export function stageKept(wallet: Wallet, node: Node, from: number, epoch?: numb
       throw conflict(
         wallet,
         from,
-        `the nodes can only go back to an epoch before the committed one, ${view.committed}`,
+        `the nodes can only revert to an epoch before the committed epoch (${view.committed})`,
       );
     }
     if ((await findLoss(wallet, node, from)) !== undefined) {
@@ -59,9 +59,9 @@ export function stageKept(wallet: Wallet, node: Node, from: number, epoch?: numb
       const kept = (await node.store.headers())
         .map((one) => one.epoch)
         .filter((one) => one < view.committed && keys.includes(one));
-      throw new QuorateError('share-undecryptable', `${node.name} does not have its share of epoch ${from} any more`, {
+      throw new QuorateError('share-undecryptable', `${node.name} no longer has its share of epoch ${from}`, {
         hint:
-          `It keeps ${kept.length === 0 ? 'no earlier epoch' : `the epochs ${kept.join(', ')}`}. ` +
+          `This node has ${kept.length === 0 ? 'no earlier epoch' : `these earlier epochs: ${kept.join(', ')}`}. ` +
           `With a backup of epoch ${from}, use quorate shares restore --go-back on this node.`,
       });
     }
@@ -188,16 +188,16 @@ async function assertStageable(
     (await findLoss(wallet, node, current)) === undefined
   ) {
     const first = `quorate shares refresh ${wallet.name} --node ${node.name}`;
-    throw conflict(wallet, epoch, `this node has not switched to epoch ${view.committed} yet: ${first}`);
+    throw conflict(wallet, epoch, `this node has not switched to epoch ${view.committed} yet: run ${first}`);
   }
   if (epoch <= view.committed) throw conflict(wallet, epoch, `epoch ${view.committed} is already committed`);
   if (epoch <= lastFormerEpoch(wallet)) {
-    throw conflict(wallet, epoch, `a former signing key counts for it; use a number above ${lastFormerEpoch(wallet)}`);
+    throw conflict(wallet, epoch, `a former signing key is still valid for this epoch; use a number above ${lastFormerEpoch(wallet)}`);
   }
   if ((state.decided?.epoch ?? 0) > epoch) throw conflict(wallet, epoch, 'a later epoch is in progress');
   const isAbandoned = state.decided?.epoch === epoch && state.decided.decision === 'abandoned';
   if (isAbandoned || isHopeless(view.epochs.get(epoch) ?? emptyEpoch(epoch))) {
-    throw conflict(wallet, epoch, 'it was abandoned, or a node contradicted itself; use the next number');
+    throw conflict(wallet, epoch, 'this epoch was abandoned, or a node signed contradictory statements for it; use the next number');
   }
 }
 
@@ -212,7 +212,7 @@ async function leaveLostEpoch(wallet: Wallet, node: Node, state: NodeState, view
 function assertNoOpenVote(wallet: Wallet, node: Node, state: NodeState, view: WalletView, epoch: number): void {
   const open = findOpenVote(node.name, state, view);
   if (open === undefined || open >= epoch || open <= view.committed) return;
-  throw new QuorateError('epoch-conflict', `${wallet.name}: this node has signed epoch ${open}, which is in progress`, {
+  throw new QuorateError('epoch-conflict', `${wallet.name}: this node has already signed epoch ${open}, which is still in progress`, {
     hint: 'Finish it with quorate shares refresh on all nodes, or abandon it on a node that has not signed it.',
   });
 }
@@ -238,7 +238,7 @@ async function store(
   if ((await ownEnvelope(wallet, node, epoch)) === undefined) {
     if ((await stateOf(node)).decided?.epoch === epoch || view.epochs.get(epoch)?.staged.has(node.name) === true) {
       // Encrypted again, it would be another envelope than the one that the nodes were told of.
-      throw conflict(wallet, epoch, 'this node has already staged it, but its store has lost it; use the next number');
+      throw conflict(wallet, epoch, 'this node has already staged this epoch, but the share is missing from its store; use the next number');
     }
     await assertRoom(wallet, node, header);
     const text = await sealShare(share, header, await node.keys.make(epoch));
@@ -248,9 +248,9 @@ async function store(
     if (isSame(own, header, share)) return { header: own.header, envelope: own.envelope };
     throw new QuorateError(
       'epoch-conflict',
-      `${wallet.name}, epoch ${epoch}: this node has already staged another share for it`,
+      `${wallet.name}, epoch ${epoch}: this node has already staged a different share for this epoch`,
       {
-        hint: 'This share was not stored. Store the shares of one run on all nodes under the next number, or without --epoch.',
+        hint: 'This share was not stored. Store shares from the same run on all nodes under the next epoch number, or omit --epoch.',
       },
     );
   });
@@ -260,7 +260,7 @@ async function store(
 /** Going back is the way out of a store that is full of bad epochs, so the limit does not apply to it. */
 async function assertRoom(wallet: Wallet, node: Node, { from }: Omit<Header, 'hash'>): Promise<void> {
   if (from !== undefined || (await node.store.headers()).length < MAX_STORED_EPOCHS) return;
-  throw new QuorateError('epoch-conflict', `${wallet.name}: the store is full, with ${MAX_STORED_EPOCHS} epochs`, {
+  throw new QuorateError('epoch-conflict', `${wallet.name}: the store has reached its limit of ${MAX_STORED_EPOCHS} epochs`, {
     hint:
       'Confirm the committed epoch with quorate shares confirm, so that the earlier ones are retired. Abandon staged ' +
       'epochs with quorate shares refresh WALLET --node NODE --abandon EPOCH.',

@@ -46,7 +46,7 @@ export interface StatementKind<S extends v.GenericSchema> {
  */
 export function statementText<S extends v.GenericSchema>(kind: StatementKind<S>, value: v.InferOutput<S>): string {
   const result = v.safeParse(kind.schema, value);
-  if (!result.success) throw new QuorateError('bug', `a statement of ${kind.format} was built wrongly`);
+  if (!result.success) throw new QuorateError('bug', `cannot serialise an invalid ${kind.format} statement`);
   return JSON.stringify(result.output);
 }
 
@@ -57,8 +57,8 @@ export function statementText<S extends v.GenericSchema>(kind: StatementKind<S>,
 export function readStatement<S extends v.GenericSchema>(kind: StatementKind<S>, text: string): v.InferOutput<S> {
   const result = v.safeParse(v.pipe(v.string(), v.parseJson(), kind.schema), text);
   if (!result.success || JSON.stringify(result.output) !== text) {
-    throw new QuorateError('statement-invalid', `this is not a valid ${kind.format}`, {
-      hint: 'It was modified, is incomplete, or was written by another program. Get it again, or find out who can write there.',
+    throw new QuorateError('statement-invalid', `the data is not a valid ${kind.format} statement`, {
+      hint: 'It was modified, is incomplete, or was written by another program. Fetch it again, or find out who can write to the store.',
     });
   }
   return result.output;

@@ -110,11 +110,11 @@ export function signAdvice(wallet: Wallet, { epochs, committed }: WalletView, si
   const unreported = signs.rolledBack.filter((node) => current !== undefined && !isLost(current, node));
   return [
     ...unreported.map((node): Advice => {
-      const text = `The store of ${node} was rolled back or replaced, and may have lost its share of epoch ${committed}. Run there: quorate shares refresh ${wallet.name} --node ${node}`;
+      const text = `The store of ${node} was rolled back or replaced, and may have lost its share of epoch ${committed}. On that node, run: quorate shares refresh ${wallet.name} --node ${node}`;
       return { code: 'store-rolled-back', severity: 'wrong', text };
     }),
     ...signs.unknownSigners.map((node): Advice => {
-      const text = `Statements of ${node} are not signed by its key in quorate.yaml. If that key was edited by hand, put the old one back, and use quorate shares replace-key.`;
+      const text = `${node}'s statements are not signed with its key in quorate.yaml. If that key was edited manually, restore the old key, and use quorate shares replace-key.`;
       return { code: 'unknown-signer', severity: 'wrong', text };
     }),
   ];
@@ -139,7 +139,7 @@ export function adviceFor(wallet: Wallet, view: WalletView): Advice[] {
     }),
     ...missing.map((node): Advice => {
       const other = current.backups.has(node) ? ' for the custodians in quorate.yaml' : '';
-      const text = `${node} has no backup of epoch ${epoch}${other}. Run there: quorate shares backup ${wallet.name} --node ${node}`;
+      const text = `${node} has no backup of epoch ${epoch}${other}. On that node, run: quorate shares backup ${wallet.name} --node ${node}`;
       return { code: 'backup-missing', severity: 'wrong', text };
     }),
     ...(kept === undefined ? [] : [keptAdvice(wallet, view, current, kept)]),
@@ -154,25 +154,25 @@ function attemptAdvice(wallet: Wallet, { epochs, committed }: WalletView): Advic
   const allStaged = [...wallet.nodes.keys()].every((node) => open.some(({ staged }) => staged.has(node)));
   if (!allStaged || open.some(({ staged }) => staged.size === wallet.nodes.size)) return [];
   const numbers = open.map(({ epoch }) => epoch).sort((a, b) => a - b);
-  const text = `The nodes have staged different attempts, as epochs ${numbers.join(' and ')}. Run the refresh again on all nodes, with a run id.`;
+  const text = `The nodes have staged different refresh attempts, as epochs ${numbers.join(' and ')}. Run the refresh again on all nodes, with a run id.`;
   return [{ code: 'attempts-differ', severity: 'open', text }];
 }
 
 function recoveryStep(wallet: Wallet, current: EpochView, node: string, kept: number | undefined): string {
   const restore = `quorate shares restore ${wallet.name} --node ${node} --backup DIR`;
-  if (current.backups.has(node)) return `Run there: ${restore}`;
+  if (current.backups.has(node)) return `On that node, run: ${restore}`;
   const revert =
     kept === undefined
       ? undefined
-      : `go back, on every node: quorate shares revert ${wallet.name} --node NODE --to ${kept}`;
+      : `revert on every node: quorate shares revert ${wallet.name} --node NODE --to ${kept}`;
   if (wallet.backups?.has(node) === true) {
     // The report of a backup can be lost with a store.
-    return `If it has a backup of this epoch, run there: ${restore}. Otherwise ${revert ?? 'restore earlier ones on every node, with --go-back'}`;
+    return `If it has a backup of this epoch, run on that node: ${restore}. Otherwise ${revert ?? 'restore earlier backups on every node, with --go-back'}`;
   }
   if (revert !== undefined) return `To recover, ${revert}`;
   return wallet.nodes.size - lostNodes(wallet, current).length >= wallet.threshold
-    ? 'Give it a new share with the MPC program, as the next epoch.'
-    : 'The wallet cannot sign without it. Look for a snapshot of its cluster or a copy of its folder, and delete nothing.';
+    ? 'Generate a new share for this node with the MPC program, as the next epoch.'
+    : "The wallet cannot sign without this share. Look for a snapshot of the node's cluster or a copy of its folder, and delete nothing.";
 }
 
 function keptAdvice(
@@ -181,7 +181,7 @@ function keptAdvice(
   current: EpochView,
   { first, last }: NonNullable<WalletStatus['kept']>,
 ): Advice {
-  const which = first < last ? `Epochs ${first} to ${last} are kept, and are` : `Epoch ${last} is kept, and is`;
+  const which = first < last ? `Epochs ${first} to ${last} are kept, and their shares` : `Epoch ${last} is kept, and its shares`;
   const unconfirmed = unconfirmedNodes(wallet, view, current);
   const isBlocked = lostNodes(wallet, current).length > 0 || missingBackups(wallet, current).length > 0;
   const confirm = `quorate shares confirm ${wallet.name} --node NODE`;
@@ -190,7 +190,7 @@ function keptAdvice(
     : unconfirmed.length === 0 || hasAutomaticEvidence(wallet, current)
       ? `Run quorate shares refresh ${wallet.name} on the nodes and as an operator.`
       : current.confirmed.size > 0
-        ? `Epoch ${current.epoch} is not confirmed by ${unconfirmed.join(', ')}. Run there: ${confirm}`
-        : `Nothing shows yet that the shares of epoch ${current.epoch} can sign. Prove it with a test signature: ${confirm}. If they cannot, go back on every node: quorate shares revert ${wallet.name} --node NODE --to ${last}`;
-  return { code: 'epoch-kept', severity: 'open', text: `${which} still a way to the key. ${step}` };
+        ? `Epoch ${current.epoch} is not confirmed by ${unconfirmed.join(', ')}. On these nodes, run: ${confirm}`
+        : `The shares of epoch ${current.epoch} have not been tested yet. Verify them with a test signature: ${confirm}. If they cannot sign, revert on every node: quorate shares revert ${wallet.name} --node NODE --to ${last}`;
+  return { code: 'epoch-kept', severity: 'open', text: `${which} can still reconstruct the key. ${step}` };
 }

@@ -53,7 +53,7 @@ export async function tokenKeys(session: TokenSession, wallet: string): Promise<
         await session.generateP256({ label, id: idOf(label) }, 'derive');
       }
       const made = await opener(epoch);
-      if (made === undefined) throw new QuorateError('hsm-key-missing', `the token has lost the key ${label}`);
+      if (made === undefined) throw new QuorateError('hsm-key-missing', `the key ${label} is missing from the HSM token`);
       return made.key;
     },
     epochs: async () => {
@@ -77,7 +77,7 @@ async function signerOf(session: TokenSession): Promise<Signer> {
   const found = await find(session, SIGNING, 'sign');
   if (found === undefined) {
     return absentSigner(
-      new QuorateError('hsm-key-missing', 'this token has no signing key for a node', {
+      new QuorateError('hsm-key-missing', 'this HSM token has no node signing key', {
         hint:
           'On a new node, run quorate shares enroll --token. If the key is lost, run that too, and then have an ' +
           'operator run quorate shares replace-key.',
@@ -100,7 +100,7 @@ async function find(
   if (key === undefined) return undefined;
   const halves = await session.findKeys({ label, class: 'public', type: 'EC' });
   if (others.length > 0 || halves.length > 1) {
-    throw new QuorateError('hsm-key-ambiguous', `the token has several keys called ${label}`, {
+    throw new QuorateError('hsm-key-ambiguous', `the HSM token has several keys labelled ${label}`, {
       hint: 'Find out which one the node uses, and remove the others.',
     });
   }
@@ -110,8 +110,8 @@ async function find(
   // Some tokens do not tell whether a key was ever extractable; what they tell must be right.
   const stayed = flags.extractable !== true && flags.neverExtractable !== false && flags.local !== false;
   if (point === undefined || !stayed || flags[use] === false) {
-    throw new QuorateError('hsm-key-unfit', `the key ${label} was not created by quorate on this token`, {
-      hint: 'It must be a P-256 key that was created on the token and is not extractable. quorate hsm inspect shows it.',
+    throw new QuorateError('hsm-key-unfit', `the key ${label} was not created by quorate on this HSM token`, {
+      hint: 'Use a non-extractable P-256 key that was generated on the token. Check the key with quorate hsm inspect.',
     });
   }
   return { key, point };

@@ -58,7 +58,7 @@ export async function verifyWallet(
     if (statements instanceof QuorateError) {
       // What is there and is no list of statements is worse than a server that is away.
       const verdict = statements.code === 'statement-invalid' ? 'wrong' : 'unreachable';
-      findings.push({ verdict, node, text: `its store: ${statements.message}` });
+      findings.push({ verdict, node, text: `cannot read its store: ${statements.message}` });
     } else lists.set(node, statements);
   }
   const all = knownFrom(wallet, ...lists.values());
@@ -78,7 +78,7 @@ export async function verifyWallet(
     if (key !== undefined) keys.set(epoch.epoch, key);
     const named = headers[0]?.commitment[0];
     if (named !== undefined && !isSameKey(named, wallet.publicKey ?? named)) {
-      findings.push({ verdict: 'wrong', epoch: epoch.epoch, text: 'its public key is not the one in quorate.yaml' });
+      findings.push({ verdict: 'wrong', epoch: epoch.epoch, text: 'its public key does not match the one in quorate.yaml' });
     }
   }
   if (new Set(keys.values()).size > 1) {
@@ -127,7 +127,7 @@ function storeFindings(
       ];
     }
     if (lacks > 0) {
-      const text = `its store lacks ${counted(lacks, 'statement', 'statements')}: quorate shares refresh copies them`;
+      const text = `its store lacks ${counted(lacks, 'statement', 'statements')}: run quorate shares refresh to copy them`;
       return [{ verdict: 'open', node, text }];
     }
     return [
@@ -141,7 +141,7 @@ function storeFindings(
 }
 
 function contradictions({ epoch, contradicted }: EpochView): Finding[] {
-  const text = 'it signed two contradictory statements: was its key stolen, or its state or store rolled back?';
+  const text = 'it signed two contradictory statements: its key may be stolen, or its state or store was rolled back';
   return [...contradicted].map((node) => ({ verdict: 'wrong', node, epoch, text }));
 }
 
@@ -156,7 +156,7 @@ function epochFindings(wallet: Wallet, view: WalletView, epoch: EpochView): Find
     const [unstaged, unsigned] = [without(epoch.staged), without(epoch.votes)];
     const agreed = attempt(findings, () => commitOf(wallet, epoch), epoch.epoch);
     if (unstaged !== '') tell('open', `not staged by ${unstaged}`);
-    else if (agreed !== undefined) tell('open', `staged by all; not signed by ${unsigned}`);
+    else if (agreed !== undefined) tell('open', `staged by all nodes; not signed by ${unsigned}`);
     return findings;
   }
   const named = readStatement(COMMIT, epoch.commit);
@@ -166,13 +166,13 @@ function epochFindings(wallet: Wallet, view: WalletView, epoch: EpochView): Find
     if (findings.length === 0)
       tell('wrong', `it has a commit record, but the shares staged by ${without(epoch.staged)} are missing`);
   } else if (JSON.stringify(restated) === JSON.stringify(named))
-    tell('good', 'committed: all nodes signed the record of the staged shares');
+    tell('good', 'committed: all nodes signed the commit record for the staged shares');
   else tell('wrong', 'its commit record does not match the staged shares');
   const unacknowledged = without({ has: (name) => epoch.acknowledged.has(name) && !isLost(epoch, name) });
   if (epoch.epoch === view.committed) {
     tell(
       unacknowledged === '' ? 'good' : 'open',
-      unacknowledged === '' ? 'acknowledged by all' : `not acknowledged by ${unacknowledged}`,
+      unacknowledged === '' ? 'acknowledged by all nodes' : `not acknowledged by ${unacknowledged}`,
     );
   }
   return findings;
@@ -190,7 +190,7 @@ async function publicFinding(
     const { publicKey, by } = await checkPublic(headers);
     const text =
       by === 'nobody'
-        ? `its public commitment was not checked: quorate does not know ${first.scheme}, and no verifier ran here`
+        ? `its public commitment was not checked: quorate cannot verify ${first.scheme}, and no verifier ran on this machine`
         : `its public commitment is valid (${first.scheme}${by === 'verifier' ? ', checked by the verifier' : ''})`;
     findings.push({ verdict: by === 'nobody' ? 'open' : 'good', epoch, text });
     return publicKey;
@@ -204,7 +204,7 @@ async function publicFinding(
 function envelopeFindings(wallet: Wallet, epochs: readonly EpochView[], { node, envelopes }: SeenStore): Finding[] {
   if (envelopes instanceof QuorateError) {
     if (envelopes.code === 'statement-invalid') return [{ verdict: 'wrong', node, text: envelopes.message }];
-    const text = 'its encrypted shares were not checked: this login may not read them, and does not need to';
+    const text = 'its encrypted shares were not checked: this token cannot read them, and does not need to';
     return envelopes.code === 'denied' ? [{ verdict: 'open', node, text }] : [];
   }
   const unreadable: Finding[] = [];
@@ -229,11 +229,11 @@ function envelopeFindings(wallet: Wallet, epochs: readonly EpochView[], { node, 
     }
     if (hashOf(one.text) !== stated.envelope) {
       if (view.commit !== undefined && isCommittedEnvelope(wallet, view, one, readStatement(SHARE, one.text).header)) {
-        return [{ verdict: 'good', node, epoch, text: 'its encrypted share was restored, with the staged header' }];
+        return [{ verdict: 'good', node, epoch, text: 'its encrypted share was restored from a backup, and matches the staged header' }];
       }
-      return [{ verdict: 'wrong', node, epoch, text: 'its stored share is not the one it staged' }];
+      return [{ verdict: 'wrong', node, epoch, text: 'its stored share differs from the share that it staged' }];
     }
-    return [{ verdict: 'good', node, epoch, text: 'its encrypted share is stored as staged' }];
+    return [{ verdict: 'good', node, epoch, text: 'its encrypted share matches the share that it staged' }];
   });
   return [...unreadable, ...found];
 }
@@ -247,7 +247,7 @@ function backupFindings(wallet: Wallet, view: WalletView): Finding[] {
     .filter((node) => !missing.includes(node))
     .map((node) => {
       const copies = Math.max(...currentBackups(wallet, current, node).map((one) => one.copies.length));
-      const text = `it reports that it read ${counted(copies, 'copy', 'copies')} of its backup back`;
+      const text = `it reports ${counted(copies, 'verified copy', 'verified copies')} of its backup`;
       return { verdict: 'good', node, epoch: current.epoch, text };
     });
 }

@@ -24,7 +24,7 @@ function compress(key: string): string {
 export async function assertWalletKey(wallet: Wallet, view: WalletView, next: PublicHeader): Promise<void> {
   const key = await findKey(next);
   if (key !== undefined && wallet.publicKey !== undefined && !isSameKey(key, wallet.publicKey)) {
-    throw otherKey(wallet, `epoch ${next.epoch} has another public key than the one in quorate.yaml`);
+    throw otherKey(wallet, `the public key of epoch ${next.epoch} does not match the one in quorate.yaml`);
   }
   // After an epoch without a known key, one with a wrong key can be committed. The way back must stay open then.
   const isWayBack = next.from !== undefined && (key === undefined || wallet.publicKey !== undefined);
@@ -33,7 +33,7 @@ export async function assertWalletKey(wallet: Wallet, view: WalletView, next: Pu
     const old = header.scheme === next.scheme ? await findKey(header) : undefined;
     if (header.scheme === next.scheme && (old === undefined || isSameKey(old, key ?? ''))) continue;
     const what = header.scheme === next.scheme ? 'public key' : 'scheme';
-    throw otherKey(wallet, `epoch ${next.epoch} has another ${what} than epoch ${next.previous}`);
+    throw otherKey(wallet, `epoch ${next.epoch} has a different ${what} from epoch ${next.previous}`);
   }
 }
 
@@ -49,8 +49,8 @@ function previousHeaders(wallet: Wallet, view: WalletView, next: PublicHeader): 
   if (all.length > 0) return own.length > 0 ? own : all;
   throw new QuorateError(
     'epoch-conflict',
-    `${wallet.name}: the store lacks the staged shares of epoch ${next.previous}, so its public key is not known`,
-    { hint: 'quorate shares refresh copies them from the stores of the other nodes.' },
+    `${wallet.name}: the store lacks the staged shares of epoch ${next.previous}, so its public key is unknown`,
+    { hint: "Run quorate shares refresh to copy them from the other nodes' stores." },
   );
 }
 
@@ -60,6 +60,6 @@ async function findKey(header: PublicHeader): Promise<string | undefined> {
 
 function otherKey(wallet: Wallet, what: string): QuorateError {
   return new QuorateError('commitment-mismatch', `${wallet.name}: ${what}`, {
-    hint: 'A refresh creates new shares of the same key. A new key needs a new wallet, with its own name in quorate.yaml.',
+    hint: 'A refresh must create new shares of the same key. For a new key, define a new wallet with its own name in quorate.yaml.',
   });
 }

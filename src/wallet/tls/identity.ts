@@ -101,7 +101,7 @@ export async function identityFaults(
   const file = join(folder, FILES.node);
   const pem = await readSecretFile(file).catch(missing);
   const trusted = await readText(join(folder, FILES.peers)).catch(missing);
-  const faults = trusted?.trim() === bundle(peers).trim() ? [] : [`${FILES.peers} does not have the pinned peers`];
+  const faults = trusted?.trim() === bundle(peers).trim() ? [] : [`${FILES.peers} does not contain the other nodes' pinned root certificates`];
   if (pem === undefined) return { faults: [...faults, `${file} does not exist`] };
   let certificate: X509Certificate;
   let fits: boolean;
@@ -110,13 +110,13 @@ export async function identityFaults(
     certificate = new X509Certificate(text);
     fits = certificate.checkPrivateKey(createPrivateKey(text));
   } catch {
-    return { faults: [...faults, `${file} has no key with a certificate`] };
+    return { faults: [...faults, `${file} does not contain a private key and a certificate`] };
   } finally {
     pem.wipe();
   }
   const names = own.names.map((name) => `DNS:${name}`).join(', ');
   if (!fits || !certificate.verify(publicKeyOf(key)) || certificate.subjectAltName !== names) {
-    faults.push(`${FILES.node} is not of this node, or of another root`);
+    faults.push(`${FILES.node} does not belong to this node, or was issued by another root`);
   }
   const expires = certificate.validToDate;
   if (expires.getTime() - Date.now() < LEAST) faults.push(`${FILES.node} was not renewed in time`);

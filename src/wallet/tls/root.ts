@@ -90,7 +90,7 @@ export function signed(
 export async function readRoot(wallet: string, node: string, key: PinnedKey, text: string): Promise<TlsRoot> {
   const wrong = (why: string): QuorateError =>
     new QuorateError('signature-invalid', `the tls-root of ${node} ${why}`, {
-      hint: `On ${node}, run quorate node tls ${wallet} --root, and put what it prints into quorate.yaml.`,
+      hint: `On ${node}, run quorate node tls ${wallet} --root, and add its output to quorate.yaml.`,
     });
   const x509 = await loadX509();
   const der = Buffer.from(text, 'base64');
@@ -107,13 +107,13 @@ export async function readRoot(wallet: string, node: string, key: PinnedKey, tex
   }
   const pinned = publicKeyOf(key);
   if (!certificate.publicKey.equals(pinned) || !certificate.verify(pinned)) {
-    throw wrong('is not signed by its signing key');
+    throw wrong("is not signed with the node's signing key");
   }
   const [own, ...more] = names;
   const expected = await nameConstraints(x509, names);
   const exact = constraints !== undefined && Buffer.from(constraints).equals(Buffer.from(expected.rawData));
   if (!certificate.ca || own !== ownName(wallet, node) || !more.every(isHostName) || !exact) {
-    throw wrong('is not limited to the names of this node');
+    throw wrong("is not constrained to this node's host names");
   }
   return { node, names, certificate: pemLines(certificate.toString()), expires: certificate.validToDate };
 }
@@ -132,8 +132,8 @@ export interface Trust {
 export async function trustOf(wallet: Wallet, pinned: ReadonlyMap<string, string>, node: string): Promise<Trust> {
   const missing = [...wallet.nodes.keys()].filter((name) => !pinned.has(name));
   if (missing.length > 0) {
-    throw new QuorateError('usage', `${missing.join(', ')} of ${wallet.name} have no tls-root in quorate.yaml`, {
-      hint: `On each of them, run quorate node tls ${wallet.name} --root, and add what it prints.`,
+    throw new QuorateError('usage', `quorate.yaml has no tls-root for ${missing.join(', ')} of ${wallet.name}`, {
+      hint: `On each of these nodes, run quorate node tls ${wallet.name} --root, and add its output to quorate.yaml.`,
     });
   }
   const roots = await Promise.all(
@@ -141,12 +141,12 @@ export async function trustOf(wallet: Wallet, pinned: ReadonlyMap<string, string
   );
   const shared = [...new Set(sharedNames(roots))];
   if (shared.length > 0) {
-    throw new QuorateError('policy', `two nodes of ${wallet.name} could both be ${shared.join(', ')}`, {
-      hint: 'Create the root of one of them again, without that name.',
+    throw new QuorateError('policy', `the root certificates of two nodes of ${wallet.name} both cover ${shared.join(', ')}`, {
+      hint: 'Recreate the root certificate of one of the nodes, without that name.',
     });
   }
   const own = roots.find((root) => root.node === node);
-  if (own === undefined) throw new QuorateError('usage', `${wallet.name} has no node of that name`);
+  if (own === undefined) throw new QuorateError('usage', `${wallet.name} has no node with that name`);
   return { own, peers: roots.filter((root) => root !== own) };
 }
 

@@ -29,10 +29,10 @@ function putRaw(wallet: PlayedWallet, node: NodeName, document: string, bytes?: 
 }
 
 async function assertMixRefused(wallet: PlayedWallet, difference: 'runs' | 'sets'): Promise<void> {
-  const reason = `staged shares of different ${difference}`;
+  const reason = `staged shares from different ${difference}`;
   await wallet.operator('refresh');
   await onAllNodes(async (node) => {
-    assertFailed(await wallet.on(node, 'refresh'), reason, 'Run the protocol again on all nodes');
+    assertFailed(await wallet.on(node, 'refresh'), reason, 'Run the MPC protocol again on all nodes');
   });
   assertFailed(await wallet.operator('verify'), reason);
   await assertCommitted(wallet, 1);
@@ -49,7 +49,7 @@ async function repeatAfterRefusal(wallet: PlayedWallet): Promise<void> {
 async function revertBadEpoch(wallet: PlayedWallet): Promise<void> {
   await wallet.settle();
   assertPrinted(await wallet.operator('status'), 'epoch 2 is committed', 'Epoch 1 is kept', 'quorate shares confirm');
-  assertPrinted(await wallet.operator('verify'), 'Nothing shows yet that the shares of epoch 2 can sign');
+  assertPrinted(await wallet.operator('verify'), 'The shares of epoch 2 have not been tested yet');
   assert.equal(await wallet.sign('challenge'), undefined, 'the bad shares signed their challenge');
   assertFailed(await wallet.on('north', 'confirm', ['--signature', '']), 'quorate shares revert');
   assertFailed(await wallet.on('north', 'confirm', ['--signature', '01'.repeat(64)]), 'quorate shares revert');
@@ -102,7 +102,7 @@ export async function playRawErrorInPipe(wallet: PlayedWallet): Promise<void> {
     assertFailed(put, 'share-invalid');
     return repeatAfterRefusal(wallet);
   }
-  assertPrinted(assertDone(put), 'its content was not checked');
+  assertPrinted(assertDone(put), 'its content was not verified');
   await revertBadEpoch(wallet);
 }
 
@@ -113,7 +113,7 @@ export async function playBlindConfirmation(wallet: PlayedWallet): Promise<void>
   if (wallet.library === 'frost') {
     // No decision gets bad FROST shares committed. The nodes go back from a good epoch, to cover the restore anyway.
     await assertMixRefused(wallet, 'sets');
-    assertFailed(await wallet.on('north', 'confirm', decision), 'it cannot be confirmed');
+    assertFailed(await wallet.on('north', 'confirm', decision), 'cannot confirm this epoch');
     await wallet.refresh();
   } else {
     await wallet.settle();

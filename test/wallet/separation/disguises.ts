@@ -32,11 +32,11 @@ export const DISGUISES: readonly Seed[] = [
       give(at, who, rule(`${at.namespace}identity/${path}`, 'create', 'update'));
     }),
   ),
-  reading('metadata of its own that a policy asks for', 'chooses its own name', (at, who) => {
+  reading('metadata of its own that a policy asks for', "changes its entity's name or metadata", (at, who) => {
     const own = `path "identity/entity/id/{{identity.entity.id}}" { capabilities = ["update"] allowed_parameters = { "metadata" = [] } }\n`;
     give(at, who, own, rule(`${at.namespace}mpc/data/{{identity.entity.metadata.wallet}}/*`, 'read'));
   }),
-  reading('a name of its own in a part of a path', 'chooses its own name', (at, who) => {
+  reading('a name of its own in a part of a path', "changes its entity's name or metadata", (at, who) => {
     const own = `path "identity/entity" { capabilities = ["update"] denied_parameters = { "policies" = [] } }\n`;
     const path = `${at.namespace}mpc/data/${WALLET.slice(0, 3)}{{ identity.entity.name }}/envelopes`;
     give(at, who, own, rule(path, 'read'));

@@ -58,9 +58,9 @@ describe('seeded breaches', () => {
     expect(breach?.nodes.map(({ node }) => node).sort()).toEqual(struck.map(({ node }) => node).sort());
     for (const { steps } of breach!.ways) {
       expect(steps.map(({ text }) => text).join(', ')).toContain(seed.by);
-      expect(steps.every(({ policy, text }) => policy !== undefined || text.startsWith('takes policy'))).toBe(true);
+      expect(steps.every(({ policy, text }) => policy !== undefined || text.startsWith('obtains policy'))).toBe(true);
     }
-    expect(breach?.mend).toContain(seed.isNobody === true ? 'to subjects' : 'from policy');
+    expect(breach?.mend).toContain(seed.isNobody === true ? 'to specific subjects' : 'from policy');
   });
 
   it.each(Array.from({ length: 40 }, (_, index) => index))('of mixed kinds, %i', (index) => {

@@ -163,7 +163,7 @@ describe('one job by roles with other claims', () => {
       },
       { mount: 'jwt', role: 'node' },
     );
-    expect([who, doubts]).toEqual([[], ['the export of us does not say whose tokens can be used to log in as a node']]);
+    expect([who, doubts]).toEqual([[], ["the export of us does not record which JWT issuers the nodes' auth methods trust"]]);
   });
 
   it('is a node that gets at the share of another, where both clusters trust one issuer', () => {
@@ -221,5 +221,5 @@ it('says of an export of the first version what it leaves out, and takes it for 
     us.namespace('').mounts.push({ path: 'pki/', type: 'pki', accessor: 'p', options: {} });
     us.role('cert', 'node', ['reader']);
   });
-  expect(doubts).toEqual([expect.stringContaining('whose certificates can be used to log in')]);
+  expect(doubts).toEqual([expect.stringContaining('which CAs the cert auth method trusts')]);
 });

@@ -8,7 +8,7 @@ import { type DescribedWallet, knownWallet, walletOptions } from '../shares/wall
 export const deployOptions = {
   ...walletOptions,
   wait: { value: 'SECONDS', description: 'how long a node waits for its server (default: 300)' },
-  tls: { description: 'give each node a certificate for TLS between the nodes, and renew it' },
+  tls: { description: 'issue and renew a TLS certificate for each node, for node-to-node traffic' },
 } as const;
 
 interface Deployments {
@@ -27,7 +27,7 @@ export async function deploymentsOf(
   program: readonly string[] | undefined,
   values: { readonly 'wait'?: string; readonly 'tls'?: boolean; readonly 'accept-shared-root'?: boolean },
 ): Promise<Deployments> {
-  if (program?.length === 0) throw new QuorateError('usage', "the node's program is missing: give it after --");
+  if (program?.length === 0) throw new QuorateError('usage', "missing command: specify the node's program after --");
   const known = await knownWallet(context, name, values);
   const wait = values.wait === undefined ? 300 : wholeNumber(values.wait, '--wait');
   const clusters = (await context.config())?.clusters ?? {};
@@ -40,7 +40,7 @@ export async function deploymentsOf(
     const described = clusters[cluster];
     const addresses = described?.peers.map(({ address }) => address) ?? [];
     if (addresses.length === 0) {
-      throw new QuorateError('cluster-unknown', `quorate.yaml lists no peers for the cluster of ${node}`);
+      throw new QuorateError('cluster-unknown', `quorate.yaml lists no peers for ${node}'s cluster`);
     }
     const inside = namespace ?? described?.namespace;
     const clusterId = described?.['cluster-id'];

@@ -16,16 +16,16 @@ type NodeConfig = WalletConfig['nodes'][string];
 /** `quorate deploy kubernetes WALLET -- COMMAND`: a namespace for each node, and who may reach whom. */
 export const command = defineCommand({
   arguments: [
-    { name: 'WALLET', description: 'a wallet of quorate.yaml' },
+    { name: 'WALLET', description: 'name of a wallet in quorate.yaml' },
     { name: 'COMMAND', optional: true, variadic: true, description: "the node's program, after --" },
   ],
   options: {
     ...deployOptions,
     'node': { value: 'NAME', repeat: true, description: 'only this node; can be repeated' },
-    'image': { value: 'IMAGE', description: "image with quorate and the node's program, by digest" },
-    'port': { value: 'N', description: 'port on which the nodes talk to each other' },
+    'image': { value: 'IMAGE', description: "container image with quorate and the node's program, by digest" },
+    'port': { value: 'N', description: 'port for node-to-node traffic' },
     'maintenance': {
-      description: 'pods that do not run the program, to enroll the nodes and store their first shares',
+      description: 'generate idle pods, for enrolling the nodes and storing their first shares',
     },
     'server-network': {
       value: 'NODE=CIDR',
@@ -35,21 +35,21 @@ export const command = defineCommand({
     'node-network': {
       value: 'NODE=CIDR',
       repeat: true,
-      description: 'network of a node that runs in another Kubernetes cluster, as seen from the others',
+      description: 'source network of a node that runs in another Kubernetes cluster',
     },
     'dns-network': {
       value: 'CIDR',
       repeat: true,
-      description: "network of other DNS servers than the cluster's DNS pods and NodeLocal DNSCache (169.254.20.10)",
+      description: "network of additional DNS servers, besides cluster DNS and NodeLocal DNSCache (169.254.20.10)",
     },
-    'memory': { value: 'SIZE', description: 'memory of a pod (default: 1Gi)' },
-    'without-probes': { description: 'no probes, for a program that does not listen on --port' },
+    'memory': { value: 'SIZE', description: 'memory limit of each pod (default: 1Gi)' },
+    'without-probes': { description: 'omit health probes, for a program that does not listen on --port' },
   },
   examples: [
     {
       command:
         'quorate deploy kubernetes treasury --image registry.example/mpc@sha256:... --port 7000 -- mpc-node > nodes.yaml',
-      text: 'manifests for all nodes; review them before you apply them',
+      text: 'generate manifests for all nodes; review them before you apply them',
     },
   ],
   async run(context, values, [name = '', ...program]) {
@@ -61,7 +61,7 @@ export const command = defineCommand({
     );
     const { image } = values;
     if (image === undefined || !/^[\w./:@-]+$/.test(image))
-      throw new QuorateError('usage', '--image takes the name of an image');
+      throw new QuorateError('usage', '--image requires a container image name');
     const port = wholeNumber(values.port, '--port');
     const memory = values.memory ?? '1Gi';
     if (!/^[1-9]\d{0,9}(?:[KMGT]i|[kMGT])?$/.test(memory))
@@ -70,8 +70,8 @@ export const command = defineCommand({
     const networks = networksOf('--server-network', values['server-network'] ?? []);
     const elsewhere = networksOf('--node-network', values['node-network'] ?? []);
     if (![...elsewhere.keys()].every((node) => nodes.includes(node))) {
-      throw new QuorateError('usage', '--node-network has a node that is not in the wallet', {
-        hint: `It has: ${nodes.join(', ')}.`,
+      throw new QuorateError('usage', '--node-network names a node that is not in the wallet', {
+        hint: `Nodes of this wallet: ${nodes.join(', ')}.`,
       });
     }
     if (values.tls === true) await refuseOtherNames(all.filter(({ node }) => !elsewhere.has(node)));
@@ -99,7 +99,7 @@ export const command = defineCommand({
     const unreachable = nodes.filter((node) => !wanted.includes(node) && !elsewhere.has(node));
     if (unreachable.length > 0) {
       context.output.warn(
-        `${unreachable.join(', ')} can only be reached in the same Kubernetes cluster; in another one, they need --node-network`,
+        `${unreachable.join(', ')} will be reachable only within the same Kubernetes cluster; use --node-network for nodes in another cluster`,
       );
     }
     const { renderYaml } = await import('../../../core/documents/document.ts');
@@ -121,8 +121,8 @@ async function refuseOtherNames(deployments: readonly NodeDeployment[]): Promise
     const { names } = await readRoot(wallet, node, signingKeys.get(node) ?? '', tlsRoots?.get(node) ?? '');
     const host = hostOf(deployment);
     if (names.includes(host)) continue;
-    throw new QuorateError('policy', `the tls-root of ${node} is not for its name in Kubernetes, ${host}`, {
-      hint: `Create it again on ${node}: quorate node tls ${wallet} --root --name ${host}`,
+    throw new QuorateError('policy', `the tls-root of ${node} does not cover its Kubernetes host name, ${host}`, {
+      hint: `Recreate it on ${node}: quorate node tls ${wallet} --root --name ${host}`,
     });
   }
 }
@@ -135,14 +135,14 @@ async function optionsOf(
 ): Promise<KubernetesOptions> {
   const login = nodeLogin(wallet, node, { role, auth });
   if (login === undefined || role?.method !== 'kubernetes') {
-    throw new QuorateError('usage', `${node} has no role for Kubernetes in quorate.yaml`, {
+    throw new QuorateError('usage', `${node} has no Kubernetes auth role in quorate.yaml`, {
       hint: 'role: { method: kubernetes, service-account: quorate-node, service-account-namespace: WALLET-NODE, audience: ... }',
     });
   }
   const fits = role['service-account'] === 'quorate-node' && role['service-account-namespace'] === `${wallet}-${node}`;
   if (!fits) {
-    throw new QuorateError('policy', `the role of ${node} is not for the service account of the manifests`, {
-      hint: `service-account: quorate-node, service-account-namespace: ${wallet}-${node}.`,
+    throw new QuorateError('policy', `${node}'s role is not bound to the service account that the manifests use`, {
+      hint: `Set service-account: quorate-node, service-account-namespace: ${wallet}-${node}.`,
     });
   }
   const urls = addresses.map((address) => new URL(address));
@@ -150,13 +150,13 @@ async function optionsOf(
   const own = hosts.map((host) => `${host}/${isIP(host) === 4 ? '32' : '128'}`);
   const where = networks.length > 0 ? networks : own;
   if (networks.length === 0 && hosts.some((host) => isIP(host) === 0)) {
-    throw new QuorateError('usage', `which network is the server of ${node} in? Give --server-network ${node}=CIDR`, {
-      hint: 'Network policies need addresses instead of names.',
+    throw new QuorateError('usage', `the network of ${node}'s server is unknown: specify --server-network ${node}=CIDR`, {
+      hint: 'Use an IP range: network policies do not support host names.',
     });
   }
   const ca = (await context.config())?.clusters[cluster]?.ca;
   if (ca === undefined) {
-    throw new QuorateError('usage', `the cluster of ${node} has no ca in quorate.yaml, which the manifests need`);
+    throw new QuorateError('usage', `the manifests need a CA certificate, but ${node}'s cluster has no ca in quorate.yaml`);
   }
   return {
     ...given,

@@ -11,42 +11,42 @@ import { deployOptions, deploymentsOf } from './deployment.ts';
 /** `quorate deploy systemd WALLET -- COMMAND`: the hardened unit of one node, or with `--watch` that of the watch. */
 export const command = defineCommand({
   arguments: [
-    { name: 'WALLET', optional: true, description: 'a wallet of quorate.yaml' },
+    { name: 'WALLET', optional: true, description: 'name of a wallet in quorate.yaml' },
     {
       name: 'COMMAND',
       variadic: true,
       optional: true,
-      description: "the node's program, after --; with --watch what quorate watch is given",
+      description: "the node's program, after --; with --watch, arguments for quorate watch",
     },
   ],
   options: {
     ...deployOptions,
-    'node': { value: 'NAME', description: 'the node that the unit is for' },
-    'watch': { value: 'USER', description: 'the unit of quorate watch, as a user who may read the logs' },
-    'quorate': { value: 'PATH', description: 'path of quorate there (default: /usr/bin/quorate)' },
+    'node': { value: 'NAME', description: 'node to generate the unit for' },
+    'watch': { value: 'USER', description: 'generate a unit for quorate watch, run as a user who can read the logs' },
+    'quorate': { value: 'PATH', description: 'path of quorate on the target host (default: /usr/bin/quorate)' },
     'unit': {
       value: 'UNIT',
-      description: 'with --tls: renewal or timer, which renew the certificate (default: node)',
+      description: 'unit to generate: node (default), or with --tls also renewal or timer',
     },
     'reload': {
       value: 'SIGNAL',
       description:
-        'with --tls, for the node and the renewal: send the program this signal when its certificate is renewed',
+        'with --tls, for the node and renewal units: signal to send to the program when its certificate is renewed',
     },
-    'program-notifies': { description: 'the program tells systemd itself when it is ready (sd_notify)' },
+    'program-notifies': { description: 'the program notifies systemd itself when it is ready (sd_notify)' },
   },
   examples: [
     {
       command: 'quorate deploy systemd treasury --node north -- /usr/bin/mpc-node > quorate-node.service',
-      text: 'a unit for /etc/systemd/system; review it before you install it',
+      text: 'generate a unit for /etc/systemd/system; review it before you install it',
     },
     {
       command: 'quorate deploy systemd treasury --node north --tls --unit timer > quorate-node-tls.timer',
-      text: 'with --unit renewal > quorate-node-tls.service: what renews its certificate',
+      text: 'generate the renewal timer; --unit renewal generates quorate-node-tls.service',
     },
     {
       command: 'quorate deploy systemd --watch openbao -- /var/log/openbao/audit.log > quorate-watch.service',
-      text: 'the watch of the audit logs, as the user openbao',
+      text: 'generate a unit that monitors the audit logs as the user openbao',
     },
   ],
   async run(context, values, given) {
@@ -63,7 +63,7 @@ export const command = defineCommand({
       return undefined;
     }
     const [name, ...program] = given;
-    if (name === undefined) throw new QuorateError('usage', 'name a wallet, or the user of the watch: --watch USER');
+    if (name === undefined) throw new QuorateError('usage', 'specify a wallet, or --watch USER to generate the unit for quorate watch');
     const { unit: wanted = 'node' } = values;
     if (wanted !== 'node' && (values.tls !== true || !['renewal', 'timer'].includes(wanted))) {
       throw new QuorateError('usage', '--unit takes node, or with --tls also renewal or timer');
@@ -74,7 +74,7 @@ export const command = defineCommand({
     const deployment = all.find(({ node }) => node === values.node);
     if (deployment === undefined) {
       const names = all.map(({ node }) => node).join(', ');
-      throw new QuorateError('usage', 'which node is it for? Give --node NAME', { hint: `The wallet has: ${names}.` });
+      throw new QuorateError('usage', 'no node specified: use --node NAME', { hint: `Nodes of this wallet: ${names}.` });
     }
     const print = (unit: string): void => {
       context.output.result({ unit }, () => unit.trimEnd().split('\n'));
@@ -86,14 +86,14 @@ export const command = defineCommand({
     const described = known.config.nodes[deployment.node];
     const login = nodeLogin(name, deployment.node, described ?? {});
     if (login !== undefined && login.method !== 'approle') {
-      throw new QuorateError('usage', `quorate cannot create units for nodes that log in with ${login.method}`, {
-        hint: 'Create one for AppRole, and change QUORATE_LOGIN in it.',
+      throw new QuorateError('usage', `cannot generate a unit for a node that uses the ${login.method} auth method`, {
+        hint: 'Generate a unit for AppRole, and edit its QUORATE_LOGIN variable.',
       });
     }
     const role = described?.role?.method === 'approle' ? described.role : undefined;
     if (role?.['secret-id-uses'] !== 0 || parseDuration(role['secret-id-ttl']) !== 0) {
       context.output.warn(
-        'once the secret id expires, the node cannot start again (exit 4): give it the ' +
+        'the node cannot restart after its secret id expires (exit 4): set ' +
           'role: { method: approle, secret-id-uses: 0, secret-id-ttl: 0s }, and run quorate shares setup',
       );
     }

@@ -29,17 +29,17 @@ const WAIT_SECONDS = 300;
 /** `quorate node boot WALLET`: waits, logs in, fetches, checks, acknowledges, and hands this node's shares over. */
 export const command = defineCommand({
   arguments: [
-    { name: 'WALLET', description: 'a wallet of quorate.yaml' },
+    { name: 'WALLET', description: 'name of a wallet in quorate.yaml' },
     { name: 'COMMAND', optional: true, variadic: true, description: "with --exec: the node's program, after --" },
   ],
   options: {
     ...nodeOptions,
     ...walletOptions,
     ...givenOptions,
-    'exec': { description: `become the program after --, which reads the shares as JSON from file descriptor 3` },
+    'exec': { description: `exec the program after --, which reads the shares as JSON from file descriptor 3` },
     'output': {
       value: 'FILE',
-      description: 'write the shares as JSON to this new file on a tmpfs, which only you can read',
+      description: 'write the shares as JSON to this new file on a tmpfs (mode 0600)',
     },
     'wait': {
       value: 'SECONDS',
@@ -48,27 +48,27 @@ export const command = defineCommand({
     'tls': {
       value: 'DIR',
       description:
-        "first write this node's certificate for TLS between the nodes into this folder; " +
-        '- hands it over with the shares, as tls',
+        "first write the node's TLS certificate to this folder; " +
+        '- passes it to the program with the shares, as "tls"',
     },
     'ready': { description: 'with --exec: notify systemd that the unit is ready, just before the program starts' },
-    'first-boot': { description: 'this node has no state yet: trust the store' },
+    'first-boot': { description: 'trust the store, because this node has no local state yet' },
     'acknowledgements': {
       value: 'FILE',
       description:
-        "for a node that has lost its state: contents of the other nodes' stores (quorate shares status --export)",
+        "export of the other nodes' stores (quorate shares status --export), for a node that lost its state",
     },
   },
   examples: [
     {
       command: 'quorate node boot treasury --node north --exec -- /usr/bin/mpc-node',
-      text: "what the node's unit file runs",
+      text: "start the node's program with its key share, as the systemd unit does",
     },
   ],
   async run(context, values, [name = '', ...program]) {
     const exec = values.exec === true;
     if (exec === (values.output !== undefined)) {
-      throw new QuorateError('usage', 'where should the shares go? Give --exec -- COMMAND, or --output FILE');
+      throw new QuorateError('usage', 'no destination for the shares: specify either --exec -- COMMAND or --output FILE');
     }
     const [file = '', ...args] = program;
     if (exec !== program.length > 0) throw new QuorateError('usage', '--exec requires a program after --');
@@ -129,7 +129,7 @@ function booting(
       keys = await openKeys(context, known, values, { reading: true });
       const { absent } = keys.keys.signer;
       if (absent !== undefined)
-        context.output.warn(`${absent.message}, so it can take part in no refresh. ${absent.hint ?? ''}`);
+        context.output.warn(`${absent.message}; the node cannot take part in a share refresh. ${absent.hint ?? ''}`);
     }
     if (node === undefined) {
       node = await openStore(context, known, keys);
@@ -171,10 +171,10 @@ async function tellReady(context: Context): Promise<void> {
   const { run } = await context.programs();
   await run({
     program: 'systemd-notify',
-    args: ['--ready', '--status=the shares are handed over'],
+    args: ['--ready', '--status=key shares loaded'],
     env: { NOTIFY_SOCKET: socket },
     timeout: 10_000,
-    hint: 'It comes with systemd. Leave out --ready if the program notifies systemd itself.',
+    hint: 'Install systemd-notify (part of systemd), or omit --ready if the program notifies systemd itself.',
   });
 }
 
@@ -190,8 +190,8 @@ async function notInitialised(
   if (!states.some((state) => state !== undefined) || states.some((state) => state?.initialised === true)) {
     return undefined;
   }
-  return new QuorateError('not-initialised', 'the server of this node is not initialised', {
-    hint: 'quorate init initialises it. Is the address right? Was its storage wiped?',
+  return new QuorateError('not-initialised', "this node's server is not initialised", {
+    hint: 'Check the address, and whether the storage was wiped. Initialise a new server with quorate init.',
   });
 }
 
@@ -232,7 +232,7 @@ async function missingState(
   const result = v.safeParse(v.pipe(v.string(), v.parseJson(), schema), text);
   if (!result.success) {
     throw new QuorateError('file-invalid', `${file} was not written by shares status --export for this wallet`, {
-      hint: 'Exports of earlier versions lack information: export it again.',
+      hint: 'Export it again: exports from earlier versions are incomplete.',
     });
   }
   return { elsewhere: new Map(Object.entries(result.output.stores)) };
@@ -247,13 +247,13 @@ function report(
 ): void {
   const { commitment } = shares[0];
   const epochs = shares.map(({ epoch }) => epoch);
-  const line = `${node} starts ${wallet} with epoch ${epochs.join(', then ')}`;
+  const line = `${node} is starting ${wallet} with epoch ${epochs.join(', then ')}`;
   if (exec) context.output.say(line);
   else {
     const acknowledged = unacknowledged === undefined;
     context.output.result({ wallet, node, epochs, commitment, acknowledged }, () => [line]);
   }
   if (commitment === 'unchecked')
-    context.output.say('quorate does not know its scheme, so the share was not checked against a commitment');
-  if (unacknowledged !== undefined) context.output.warn(`not acknowledged yet: ${unacknowledged.message}`);
+    context.output.say('the share was not checked against a commitment: quorate cannot verify its scheme');
+  if (unacknowledged !== undefined) context.output.warn(`the epoch is not acknowledged yet: ${unacknowledged.message}`);
 }

@@ -19,7 +19,7 @@ import {
 
 /** `quorate node tls WALLET`: certificates with which the nodes of a wallet trust each other, and nobody above them. */
 export const command = defineCommand({
-  arguments: [{ name: 'WALLET', description: 'a wallet of quorate.yaml' }],
+  arguments: [{ name: 'WALLET', description: 'name of a wallet in quorate.yaml' }],
   options: {
     ...nodeOptions,
     ...walletOptions,
@@ -27,31 +27,31 @@ export const command = defineCommand({
     name: {
       value: 'HOST',
       repeat: true,
-      description: 'with --root: a host name under which the other nodes reach this one; can be repeated',
+      description: 'with --root: a host name that other nodes use to reach this node; can be repeated',
     },
     output: {
       value: 'DIR',
       description:
-        'write a new certificate with its key, and the roots of the other nodes, into this folder; ' +
+        "write a new certificate, its key and the other nodes' root certificates to this folder; " +
         '- writes them to standard output, as JSON',
     },
-    check: { description: 'check the pinned roots, and with --output the files there; exit 5 if something is wrong' },
+    check: { description: 'check the pinned root certificates, and the files in --output; exit 5 on a problem' },
   },
   examples: [
-    { command: 'quorate node tls treasury --node north --root', text: 'once on each node' },
-    { command: 'quorate node tls treasury --node north --output /run/quorate-tls', text: 'what a timer runs' },
+    { command: 'quorate node tls treasury --node north --root', text: 'create the root certificate; run once on each node' },
+    { command: 'quorate node tls treasury --node north --output /run/quorate-tls', text: 'renew the certificate, for example from a timer' },
     {
       command: 'quorate node tls treasury --output -',
-      text: 'for a program that runs this itself, and takes no files',
+      text: 'print the certificate and key as JSON, for a program that does not use files',
     },
-    { command: 'quorate node tls treasury --check', text: 'are all roots pinned, and when do they expire?' },
+    { command: 'quorate node tls treasury --check', text: 'check that all root certificates are pinned, and show when they expire' },
   ],
   async run(context, values, [name = '']) {
     const { root, check, output } = values;
     if (root === true ? check === true || output !== undefined : check !== true && output === undefined) {
-      throw new QuorateError('usage', 'what should be done? Give --root, --output DIR, or --check');
+      throw new QuorateError('usage', 'no action specified: use --root, --output DIR or --check');
     }
-    if (check === true && output === STANDARD_OUTPUT) throw new QuorateError('usage', '--check takes a folder');
+    if (check === true && output === STANDARD_OUTPUT) throw new QuorateError('usage', 'with --check, --output must be a folder');
     if (values.name !== undefined && root !== true) throw new QuorateError('usage', '--name requires --root');
     const known = await nodeWallet(context, name, values);
     if (root === true) return createRoot(context, known, values, values.name ?? []);
@@ -102,7 +102,7 @@ export async function identityMaker(
     const path = resolve(context.cwd, folder);
     const expires = await writeIdentity(path, known.wallet.name, trust, signer);
     if (!isInMemory(path))
-      context.output.warn(`${folder} is on a disk, which may keep the key: use a folder below /run`);
+      context.output.warn(`${folder} is on a disk, where the private key may persist: use a folder under /run`);
     return expires;
   };
 }
@@ -121,7 +121,7 @@ async function createRoot(
   try {
     const tlsRoot = await makeRoot(known.wallet.name, node, keys.signer, names);
     context.output.result({ wallet: known.wallet.name, node, tlsRoot }, () => [
-      'add it to this node in quorate.yaml, on every machine of the wallet:',
+      "add this line to the node's entry in quorate.yaml, on all the wallet's machines:",
       `tls-root: ${tlsRoot}`,
     ]);
     return undefined;
@@ -173,7 +173,7 @@ async function examineRoot(wallet: string, node: string, key: string, text: stri
     const { names, expires } = await readRoot(wallet, node, key, text);
     const known = { node, names, expires: expires.toISOString() };
     const soon = expires.getTime() - Date.now() < ROOT_NOTICE;
-    return soon ? { ...known, fault: `its root expires at ${known.expires}: create the next one` } : known;
+    return soon ? { ...known, fault: `its root certificate expires at ${known.expires}: create a new one` } : known;
   } catch (error) {
     if (isQuorateError(error, 'signature-invalid')) return { node, fault: error.message };
     throw error;

@@ -3,7 +3,7 @@ import type { AccessKind, Proof, SmallestSet } from '../../separation/prove/find
 /** The wording about custodians that the table and the HTML page share. */
 
 const ROLES: Readonly<Record<AccessKind, string>> = {
-  login: 'login to',
+  login: 'read access to',
   seal: 'seal custodian of',
   backup: 'backup custodian of',
 };

@@ -18,24 +18,24 @@ export const command = defineCommand({
     'namespace': {
       value: 'PATH',
       repeat: true,
-      description: 'only this namespace and those below; with --print-policy: include it, can be repeated',
+      description: 'export only this namespace and its children; can be repeated with --print-policy',
     },
-    'output': { value: 'FILE', description: 'the new file (default: CLUSTER.separation.json)' },
+    'output': { value: 'FILE', description: 'file to create (default: CLUSTER.separation.json)' },
     'key': {
       value: 'FILE',
-      description: 'sign it with this SSH key: a private key, or the public key of one in ssh-agent',
+      description: 'SSH key to sign with: a private key, or the public key of a key in ssh-agent',
     },
-    'unsigned': { description: 'write it without a signature' },
-    'print-policy': { description: 'only print the policy that the login needs' },
+    'unsigned': { description: 'do not sign the export' },
+    'print-policy': { description: 'only print the policy that an export requires' },
   },
   examples: [
     {
       command: 'quorate separation export --print-policy',
-      text: 'the policy, for bao policy write separation-export -',
+      text: 'print the policy, to pipe into bao policy write separation-export -',
     },
     {
       command: 'quorate separation export --cluster prod-eu --key ~/.ssh/id_ed25519.pub',
-      text: 'writes prod-eu.separation.json and its signature; exit 5 if something could not be read',
+      text: 'write prod-eu.separation.json and its signature; exit 5 if a path could not be read',
     },
   ],
   async run(context, values) {
@@ -47,12 +47,12 @@ export const command = defineCommand({
       return undefined;
     }
     if ((values.key === undefined) === (values.unsigned !== true)) {
-      throw new QuorateError('usage', 'who signs the export? Give either --key FILE or --unsigned', {
-        hint: 'Others can only rely on a signed export.',
+      throw new QuorateError('usage', 'specify either --key FILE to sign the export, or --unsigned', {
+        hint: 'Sign the export if other people need to rely on it.',
       });
     }
     if (scopes.length > 1)
-      throw new QuorateError('usage', 'an export starts at one namespace: give --namespace only once');
+      throw new QuorateError('usage', '--namespace can be repeated only with --print-policy');
     const { namespace: _, ...choice } = values;
     const [scope] = scopes;
     const cluster = await context.cluster({ ...choice, ...defined({ namespace: scope }) });
@@ -84,7 +84,7 @@ async function read(context: Context, cluster: ConnectedCluster): Promise<Separa
       session.close();
     }
   } finally {
-    for (const left of await held.end()) context.output.warn(`this login may still be valid: ${left}`);
+    for (const left of await held.end()) context.output.warn(`this token may still be valid: ${left}`);
   }
 }
 
@@ -148,7 +148,7 @@ function show({ output, cwd }: Context, made: SeparationExport, files: Files): v
     ...unread.slice(0, 20).map(({ namespace, path, why }) => `  unread  ${namespace}${path}: ${why}`),
     ...(unread.length > 20 ? [`  and ${unread.length - 20} more`] : []),
     `written to ${shownPath(cwd, files.output)}${files.signature === undefined ? ', without a signature' : ', signed'}`,
-    ...(unread.length === 0 ? [] : ['without it, nothing can be proved: see quorate separation export --print-policy']),
+    ...(unread.length === 0 ? [] : ['the export is too incomplete for a proof: see quorate separation export --print-policy']),
   ]);
 }
 

@@ -29,31 +29,30 @@ const OWN_STYLE = `
  * shown as text.
  */
 export function renderPage(proof: Proof, { wallets }: Topology, exports: readonly ReadExport[]): string {
-  const title = `Who can reach the key shares of ${wallets.map(({ name }) => name).join(', ')}`;
+  const title = `Who can access the key shares of ${wallets.map(({ name }) => name).join(', ')}`;
   const body = markup`<p class="soft">Proof of separation</p>
     <h1>${title}</h1>
     ${verdict(proof)}
     <p>
-      A key is split into shares, which are stored on several clusters. Nobody may be able to read enough of them to
+      A key is split into shares, which are stored on several clusters. No single identity should be able to read enough to
       reconstruct the key, or to destroy so many that the key is lost.
     </p>
     ${wallets.map((wallet) => section(`Wallet ${wallet.name}`, markup`${walletTable(wallet, proof)}${custodyPart(wallet.name, proof)}`))}
-    ${section('What has to change', listed(alike(proof.breaches), breachPart))}
-    ${section('What could not be checked', doubtTable(proof.doubts))}
+    ${section('Required changes', listed(alike(proof.breaches), breachPart))}
+    ${section('Items that could not be checked', doubtTable(proof.doubts))}
     ${section('Notes', noteTable(proof))}
-    ${section('The exports behind this proof', exportTable(exports))} `;
+    ${section('Exports used for this proof', exportTable(exports))} `;
   return page(title, body, OWN_STYLE);
 }
 
 function verdict({ breaches, doubts }: Proof): Html {
   if (breaches.length > 0) {
-    return markup`<p class="verdict bad">Not separated: somebody can reach too many shares, in
-      ${breaches.length === 1 ? 'one way' : `${breaches.length} ways`}.</p> `;
+    return markup`<p class="verdict bad">Not separated: an identity can access too many shares, in ${breaches.length === 1 ? 'one way' : `${breaches.length} ways`}.</p> `;
   }
   if (doubts.length > 0) {
-    return markup`<p class="verdict bad">Not proved: something could not be read.</p> `;
+    return markup`<p class="verdict bad">Not proved: some items could not be read or checked.</p> `;
   }
-  return markup`<p class="verdict good">Separated: nobody can reach too many shares.</p> `;
+  return markup`<p class="verdict good">Separated: no identity can access too many shares.</p> `;
 }
 
 const WORDS = { read: 'reads', overwrite: 'overwrites', destroy: 'destroys' } as const;
@@ -72,16 +71,16 @@ function walletTable({ name, threshold, nodes }: TopologyWallet, { rows }: Proof
   ];
   const more = reaching.length - shown.length;
   const clusters = nodes.map((node) => `${node.name} (on ${node.cluster})`);
-  return markup`<p>${threshold} of ${nodes.length} shares make up the key. This is who can do what to each of them:</p>
+  return markup`<p>${threshold} of ${nodes.length} shares reconstruct the key. Access to each share:</p>
     ${
       shown.length === 0
-        ? markup`<p>No login can reach a share.</p> `
+        ? markup`<p>No identity can access a share.</p> `
         : table(
             ['Who', ...clusters, 'Result'],
             shown.map((row) => [
               row.who,
               ...nodes.map((node) => cell(row, node.name)),
-              row.breach ? markup`<span class="bad">too much</span>` : 'no breach',
+              row.breach ? markup`<span class="bad">breach</span>` : 'no breach',
             ]),
           )
     }
@@ -95,10 +94,10 @@ function custodyPart(name: string, { custodians, smallestSets }: Proof): Html {
   const smallest = smallestSets
     .filter(({ wallet }) => wallet === name)
     .map(
-      (set) => markup`<p>Fewest people who can together make up the key: ${describeSetSize(set)}</p>
+      (set) => markup`<p>Fewest people who can together reconstruct the key: ${describeSetSize(set)}</p>
         <ul>${set.people.map((person) => markup`<li>${describeSetMember(person)}</li>`)}</ul> `,
     );
-  return markup`${rows.length === 0 ? undefined : table(['Share', 'Can also be read by', 'Custodians'], rows)}${smallest}`;
+  return markup`${rows.length === 0 ? undefined : table(['Share', 'Also readable by', 'Custodians'], rows)}${smallest}`;
 }
 
 function breachPart({ breach: { what, ways, mend }, others }: ReturnType<typeof alike>[number]): Html {
@@ -128,16 +127,16 @@ function listed<T>(items: readonly T[], render: (item: T) => Html): Html | undef
 function doubtTable(doubts: readonly Doubt[]): Html | undefined {
   if (doubts.length === 0) return undefined;
   return table(
-    ['Cluster', 'What', 'What to do'],
+    ['Cluster', 'Problem', 'Fix'],
     doubts.map(({ cluster, what, mend }) => [cluster, what, mend]),
   );
 }
 
 const NOTES = {
-  'root-token': 'a root token, which can do everything there',
-  'sudo': 'has administrator rights',
+  'root-token': 'root token, with full access to the cluster',
+  'sudo': 'has the sudo capability',
   'names-differ': 'different names',
-  'custodian-has-login': 'custodian with a login',
+  'custodian-has-login': 'custodian with access to a share',
   'export-old': 'old export',
   'shared-root-accepted': 'accepted',
   'no-spare': 'no spare share',
@@ -148,7 +147,7 @@ const NOTES = {
 function noteTable({ notes }: Proof): Html | undefined {
   if (notes.length === 0) return undefined;
   return table(
-    ['Cluster', 'Kind', 'What'],
+    ['Cluster', 'Kind', 'Details'],
     notes.map(({ cluster, code: kind, what }) => [cluster, NOTES[kind], what]),
   );
 }
@@ -158,8 +157,8 @@ function exportTable(exports: readonly ReadExport[]): Html {
     ({ sha256, signedBy, export: { cluster, clusterId, flavour, version, to } }) =>
       markup`<h3>${cluster}</h3>
         ${facts([
-          ['Read at', to],
-          ['Signed by', signedBy ?? 'nobody (no signature was checked)'],
+          ['Exported at', to],
+          ['Signed by', signedBy ?? 'unknown (no signature was checked)'],
           ['Server', `${flavour === 'openbao' ? 'OpenBao' : 'HashiCorp Vault'} ${version}`],
           ['Cluster id', code(clusterId)],
           ['SHA-256 of the export', code(sha256)],

@@ -24,39 +24,39 @@ export const command = defineCommand({
     { name: 'EXPORT', variadic: true, description: "the clusters' exports, each with its .sig file next to it" },
   ],
   options: {
-    'wallet': { value: 'NAME', description: 'only this wallet of quorate.yaml' },
-    'allowed-signers': { value: 'FILE', description: 'your file of trusted keys (ssh-keygen(1), ALLOWED SIGNERS)' },
+    'wallet': { value: 'NAME', description: 'check only this wallet' },
+    'allowed-signers': { value: 'FILE', description: 'file of trusted SSH keys (see ssh-keygen(1), ALLOWED SIGNERS)' },
     'unsigned': { description: 'trust the exports without checking signatures' },
-    'oldest': { value: 'TIME', description: 'exit 5 if an export is older, such as 1d' },
+    'oldest': { value: 'TIME', description: 'maximum age of an export, such as 1d; exit 5 if one is older' },
     'check-with-server': {
-      description: 'fail if this machine has no server program of the same version to check the policies with',
+      description: 'fail if no local server binary of the same version can cross-check the policies',
     },
-    'without-server': { description: 'do not check the policies with a server' },
+    'without-server': { description: 'do not cross-check the policies with a server' },
     'output': { value: 'FILE', short: 'o', description: 'also write the proof as an HTML page' },
   },
   examples: [
     {
       command: 'quorate separation prove *.separation.json --allowed-signers ~/allowed_signers',
-      text: 'exit 5 unless everything was read and nobody can reach too many shares',
+      text: 'exit 5 unless the exports are complete and no identity can access too many shares',
     },
     {
       command: 'quorate separation prove *.separation.json --allowed-signers signers --check-with-server --format json',
-      text: 'in CI, where the policies must be checked with a server',
+      text: 'in CI: require that a server cross-checks the policies',
     },
     {
       command: 'quorate separation prove *.separation.json --allowed-signers signers --oldest 1d',
-      text: 'every night: exit 5 also when an export of yesterday is still there',
+      text: 'in a nightly job: also exit 5 if an export is more than a day old',
     },
     {
       command: 'quorate separation prove *.separation.json --allowed-signers signers --output proof.html',
-      text: 'a page that shows who can reach what, and how; works offline and in print',
+      text: 'write an HTML report of who can access each share, and how; works offline and in print',
     },
   ],
   async run(context, values, files) {
     const signers = values['allowed-signers'];
     if ((signers === undefined) === (values.unsigned !== true)) {
-      throw new QuorateError('usage', 'whose signatures count? Give either --allowed-signers FILE or --unsigned', {
-        hint: 'Anybody who can change an unsigned export can change the result.',
+      throw new QuorateError('usage', 'specify either --allowed-signers FILE to verify the exports, or --unsigned', {
+        hint: 'Prefer --allowed-signers: anyone who can modify an unsigned export can change the result.',
       });
     }
     if (values['check-with-server'] === true && values['without-server'] === true) {
@@ -96,8 +96,8 @@ async function configOf(context: Context, wallet: string | undefined): Promise<C
   if (config !== undefined && (wallet === undefined || Object.hasOwn(config.wallets, wallet))) return config;
   throw new QuorateError(
     'usage',
-    config === undefined ? 'there is no quorate.yaml, which says where shares are' : 'quorate.yaml has no such wallet',
-    { hint: 'Describe wallets and their nodes in quorate.yaml, or give its path with --config.' },
+    config === undefined ? 'no quorate.yaml found: it is needed to locate the shares' : 'quorate.yaml has no such wallet',
+    { hint: 'Define the wallets and their nodes in quorate.yaml, or specify its path with --config.' },
   );
 }
 
@@ -126,7 +126,7 @@ async function judge(
   const disagreements = comparison.disagreements.map(({ cluster, policies, path, ours, theirs }): Doubt => ({
     code: 'engines-disagree',
     cluster,
-    what: `${policies.join(', ')} at ${path}: quorate computes ${ours.join(' ')}, but the server ${theirs.join(' ')}`,
+    what: `${policies.join(', ')} at ${path}: quorate computes ${ours.join(' ')}, but the server reports ${theirs.join(' ')}`,
     mend: 'This is a bug: please report it.',
   }));
   return { proof: { ...proof, doubts: [...proof.doubts, ...disagreements] }, comparison };
@@ -144,7 +144,7 @@ async function ask(
   const { askSecondEngine } = await import('./second-engine.ts');
   if (must) return askSecondEngine(context, exports, questions);
   if (questions.length > MOST_SETS) {
-    return { why: `there are ${questions.length} sets of them; --check-with-server checks all` };
+    return { why: `there are ${questions.length} policy sets; use --check-with-server to check them all` };
   }
   try {
     return await askSecondEngine(context, exports, questions);
@@ -196,12 +196,12 @@ async function report(
 
 function errorOf({ breaches, doubts }: Proof): QuorateError | undefined {
   if (breaches.length > 0) {
-    const hint = 'Each breach has its cause and a fix. Make the changes, and export again.';
-    return new QuorateError('separation-broken', 'somebody can reach too many shares of a wallet', { hint });
+    const hint = 'Apply the fix shown for each breach, and export again.';
+    return new QuorateError('separation-broken', 'an identity can access too many key shares of a wallet', { hint });
   }
   if (doubts.length === 0) return undefined;
-  const hint = 'Make sure that everything listed as unread can be read, and run it again.';
-  return new QuorateError('separation-unproved', 'the separation is not proved: something could not be read', { hint });
+  const hint = 'Fix every item that is listed as unread, and run the command again.';
+  return new QuorateError('separation-unproved', 'the separation is not proved: some items could not be read or checked', { hint });
 }
 
 /**
@@ -233,7 +233,7 @@ async function readExports(
       code: 'export-unsigned',
       cluster,
       what,
-      mend: 'Export it again with --key, and put FILE.sig next to it.',
+      mend: 'Export it again with --key, and keep FILE.sig next to the export.',
     });
   }
   return { exports, doubts };

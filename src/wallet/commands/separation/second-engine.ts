@@ -75,7 +75,7 @@ async function sameVersion(peer: Peer, exports: readonly SeparationExport[]): Pr
     'server-unsupported',
     `${other.cluster} runs ${other.flavour} ${other.version}, but this machine has ${flavour} ${version}`,
     {
-      hint: `Install the same version, and give its path in ${flavour === 'openbao' ? 'QUORATE_BAO' : 'QUORATE_VAULT'}.`,
+      hint: `Install the same version, and set ${flavour === 'openbao' ? 'QUORATE_BAO' : 'QUORATE_VAULT'} to its path.`,
     },
   );
 }

@@ -27,13 +27,13 @@ export function proofLines(proof: Proof, { wallets }: Topology, paint: Paint): s
 
 function walletLines({ name, threshold, nodes }: TopologyWallet, { rows, breaches }: Proof, paint: Paint): string[] {
   const guilty = new Set(breaches.filter(({ wallet }) => wallet === name).map(({ who }) => who));
-  const lines = [`${paint.strong(name)}: ${threshold} of ${nodes.length} shares make up the key`, ''];
+  const lines = [`${paint.strong(name)}: ${threshold} of ${nodes.length} shares reconstruct the key`, ''];
   const reaching = rows.filter(({ reach }) => reach.some(({ wallet }) => wallet === name));
   const shown = [
     ...reaching.filter(({ who }) => guilty.has(who)),
     ...reaching.filter(({ who }) => !guilty.has(who)).slice(0, MOST),
   ];
-  if (shown.length === 0) return [...lines, 'no login can reach a share', ''];
+  if (shown.length === 0) return [...lines, 'no identity can access a share', ''];
   for (const some of columns(
     nodes.map((node) => node.name),
     shown,
@@ -60,7 +60,7 @@ function custodyLines(name: string, { custodians, smallestSets }: Proof): string
   const smallest = smallestSets
     .filter(({ wallet }) => wallet === name)
     .flatMap((set) => [
-      ...wrapLines(`fewest people who can together make up the key: ${describeSetSize(set)}`, WIDTH, ''),
+      ...wrapLines(`fewest people who can together reconstruct the key: ${describeSetSize(set)}`, WIDTH, ''),
       ...set.people.flatMap((person) => wrapLines(describeSetMember(person), WIDTH, '  ')),
     ]);
   return [quorums, smallest].flatMap((lines) => (lines.length === 0 ? [] : [...lines, '']));
@@ -142,7 +142,7 @@ function verdict({ breaches, doubts, principals }: Proof, paint: Paint): string 
     return `${paint.bad('broken')}: ${counted(breaches.length, 'breach', 'breaches')}; ${looked}`;
   if (doubts.length > 0)
     return `${paint.warn('not proved')}: ${counted(doubts.length, 'item was', 'items were')} not read; ${looked}`;
-  return `${paint.good('separated')}: nobody can reach too many shares; ${looked}`;
+  return `${paint.good('separated')}: no identity can access too many shares; ${looked}`;
 }
 
 function cut(name: string): string {

@@ -15,30 +15,30 @@ export const command = defineCommand({
   arguments: [walletArgument],
   options: {
     ...onNodeOptions,
-    to: { value: 'DIR', repeat: true, description: 'an existing folder for a copy, besides those in quorate.yaml' },
-    region: { value: 'NAME', description: 'the region in which the folders of --to are kept' },
+    to: { value: 'DIR', repeat: true, description: 'existing folder for a copy, in addition to those in quorate.yaml' },
+    region: { value: 'NAME', description: 'region where the --to folders are located' },
   },
   examples: [
     {
       command: 'quorate shares backup treasury --node north',
-      text: 'on the node, into the folders that quorate.yaml names',
+      text: 'on the node: back up to the folders listed in quorate.yaml',
     },
     {
       command: 'quorate shares backup treasury --node north --to /mnt/usb --region vault-room',
-      text: 'one more copy; a copy that is there already is only read back',
+      text: 'write an additional copy; an existing copy is only verified',
     },
   ],
   async run(context, values, [name = '']) {
     const { to = [], region } = values;
     if (region !== undefined && (to.length === 0 || !v.is(regionName, region))) {
-      throw new QuorateError('usage', '--region goes with --to, and takes letters, digits, dots and dashes');
+      throw new QuorateError('usage', '--region requires --to, and may contain only letters, digits, dots and dashes');
     }
     const known = await knownWallet(context, name, values);
     const more = to.map((folder) => ({ folder: resolve(context.cwd, folder), region }));
     const plan = await backupPlan(context, known, nodeOf(context, values.node), values, more);
     if (plan.config.copies.length === 0) {
-      throw new QuorateError('usage', 'the backup has no folder', {
-        hint: 'Give --to DIR, or list folders under "copies:" in the backup of this node.',
+      throw new QuorateError('usage', 'no backup folder is configured', {
+        hint: 'Specify --to DIR, or list folders under "copies:" in the node\'s backup settings.',
       });
     }
     const node = await openNode(context, known, values);
@@ -50,7 +50,7 @@ export const command = defineCommand({
     const { threshold, custodians } = plan.config;
     const { epoch, manifest } = report;
     context.output.result({ wallet: name, node: node.name, epoch, manifest, threshold, copies }, () => [
-      `read back ${counted(copies.length, 'copy', 'copies')} of the backup of epoch ${epoch}; ${threshold} of ${custodians.length} custodians open it`,
+      `verified ${counted(copies.length, 'copy', 'copies')} of the backup of epoch ${epoch}; ${threshold} of ${custodians.length} custodians can restore it`,
       ...copies.map(({ folder, written }) => `  ${written ? 'written' : 'present'}  ${folder}`),
     ]);
     warnOfSameDisk(context, copies);

@@ -19,12 +19,12 @@ const options = {
   'signature': {
     value: 'HEX',
     description:
-      "the wallet's signature of the challenge that node boot hands over (Ed25519, ECDSA or BIP 340), made with this node's share",
+      "test signature (Ed25519, ECDSA or BIP 340) of the challenge from node boot, created with this node's share",
   },
-  'without-evidence': { description: 'retire the earlier epochs on your word alone; needs --epoch, --as and --reason' },
-  'epoch': { value: 'N', description: 'the epoch that is confirmed; it must be the committed one' },
-  'as': { value: 'NAME', description: 'who decides, for the record in every store' },
-  'reason': { value: 'TEXT', description: 'why, for the record in every store' },
+  'without-evidence': { description: 'retire earlier epochs without a test signature; requires --epoch, --as and --reason' },
+  'epoch': { value: 'N', description: 'epoch to confirm; must be the committed epoch' },
+  'as': { value: 'NAME', description: 'your name, recorded in every store' },
+  'reason': { value: 'TEXT', description: 'reason for the decision, recorded in every store' },
   ...waitOption,
 } as const;
 
@@ -35,16 +35,16 @@ export const command = defineCommand({
   examples: [
     {
       command: 'quorate shares confirm treasury --node north',
-      text: 'shows whether this node has confirmed the committed epoch',
+      text: 'show whether this node has confirmed the committed epoch',
     },
     {
       command: 'quorate shares confirm treasury --node north --signature "$SIGNATURE" --wait 600',
-      text: 'checks the signature; the old shares go when all nodes have confirmed',
+      text: 'verify the signature; the old shares are destroyed once all nodes confirm',
     },
     {
       command:
         'quorate shares confirm treasury --node north --epoch 2 --without-evidence --as Ann --reason "signed a BLS test"',
-      text: 'on every node, for a scheme whose signatures quorate cannot check',
+      text: 'on every node: confirm a scheme whose signatures quorate cannot verify',
     },
   ],
   async run(context, values, [name = '']) {
@@ -57,7 +57,7 @@ export const command = defineCommand({
     const confirmed = await confirm(known.wallet, node, offered, epoch);
     const { evidence } = confirmed;
     const how =
-      evidence.type === 'signature' ? `the ${evidence.algorithm} signature is valid` : 'by decision, without evidence';
+      evidence.type === 'signature' ? `the ${evidence.algorithm} signature is valid` : 'by manual decision, without evidence';
     const progress = await followWallet(context, known, node, until, {
       done: [`confirmed epoch ${confirmed.epoch}: ${how}`],
     });
@@ -69,15 +69,15 @@ export const command = defineCommand({
 function readOffered(values: OptionValues<typeof options>): OfferedEvidence | undefined {
   const { signature, as: by, reason } = values;
   if (values['without-evidence'] !== true) {
-    if ((by ?? reason) !== undefined) throw new QuorateError('usage', '--as and --reason go with --without-evidence');
+    if ((by ?? reason) !== undefined) throw new QuorateError('usage', '--as and --reason require --without-evidence');
     if (signature === undefined) return undefined;
     const hex = normaliseHex(signature);
     if (hex !== undefined) return { signature: hex };
     throw new QuorateError('usage', '--signature takes a signature in hexadecimal', {
-      hint: 'If the new shares cannot sign, go back on all nodes: quorate shares revert WALLET --node NODE --to EPOCH.',
+      hint: 'If the new shares cannot sign, revert on all nodes: quorate shares revert WALLET --node NODE --to EPOCH.',
     });
   }
-  if (signature !== undefined) throw new QuorateError('usage', '--signature and --without-evidence exclude each other');
+  if (signature !== undefined) throw new QuorateError('usage', '--signature and --without-evidence cannot be combined');
   const decision = { type: 'decision', by: by?.trim(), reason: reason?.trim(), time: new Date().toISOString() };
   if (
     values.epoch === undefined ||
@@ -86,9 +86,9 @@ function readOffered(values: OptionValues<typeof options>): OfferedEvidence | un
   ) {
     throw new QuorateError(
       'usage',
-      '--without-evidence needs --epoch, --as and --reason: one line each, without a secret',
+      '--without-evidence requires --epoch, --as and --reason; each must be one line and contain no secret',
       {
-        hint: 'If the new shares cannot sign, this decision loses the wallet. Prefer a test signature.',
+        hint: "Prefer a test signature: if the new shares cannot sign, confirming them loses the wallet's key.",
       },
     );
   }
@@ -100,8 +100,8 @@ async function showState(context: Context, wallet: Wallet, node: Node): Promise<
   const { current } = await committedEpoch(wallet, node);
   const confirmed = current.confirmed.has(node.name);
   const next =
-    'Start the program of every node with quorate node boot. Have it sign the "challenge" that it is handed, with the ' +
-    'share beside it, and give the result to --signature.';
+    'Start every node\'s program with quorate node boot. Have the programs sign the "challenge" they receive, with the ' +
+    'share that comes with it, and pass the signature to --signature.';
   context.output.result({ wallet: wallet.name, node: node.name, epoch: current.epoch, confirmed }, () => [
     `${node.name} has ${confirmed ? 'confirmed' : 'not confirmed'} epoch ${current.epoch}`,
     ...(confirmed ? [] : wrapLines(next)),

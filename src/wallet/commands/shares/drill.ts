@@ -21,27 +21,27 @@ const MAX_DRILL_AGE_MS = 366 * 24 * 60 * 60 * 1000;
 /** `quorate shares drill BACKUP`: a custodian proves alone that they can read their piece. Nothing is put together. */
 export const command = defineCommand({
   arguments: [
-    { name: 'BACKUP', description: 'the folder of a backup; a custodian needs its manifest and their piece' },
+    { name: 'BACKUP', description: 'backup folder; a custodian needs only its manifest and their own piece' },
   ],
   options: {
-    as: { value: 'NAME', description: 'your name as a custodian; without it, the drills so far are checked' },
+    as: { value: 'NAME', description: 'your custodian name; omit it to check the recorded drills' },
     key: {
       value: 'FILE',
-      description: 'your SSH key, which signs the drill: private, or the public half of one in ssh-agent',
+      description: 'your SSH key for signing the drill: a private key, or the public key of a key in ssh-agent',
     },
   },
   examples: [
     {
       command: 'quorate shares drill treasury-north-epoch-2-5c1f09aa --as Ann --key ~/.ssh/id_ed25519',
-      text: 'decrypts your piece with gpg, compares it, and signs that with the date',
+      text: 'decrypt your backup piece with gpg, verify it, and sign a dated drill record',
     },
     {
       command: 'quorate shares drill treasury-north-epoch-2-5c1f09aa',
-      text: 'exit 5 unless a threshold of custodians has drilled within a year',
+      text: 'exit 5 unless a threshold of custodians has completed a drill within a year',
     },
   ],
   async run(context, values, [path = '']) {
-    if (values.as === undefined && values.key !== undefined) throw new QuorateError('usage', '--key goes with --as');
+    if (values.as === undefined && values.key !== undefined) throw new QuorateError('usage', '--key requires --as');
     const folder = resolve(context.cwd, path);
     const signed = await readManifest(folder);
     const { wallet: name } = signed.manifest.header;
@@ -50,8 +50,8 @@ export const command = defineCommand({
     else if (values.as !== undefined) {
       context.output.warn(`the manifest's signature was not checked: there is no quorate.yaml with the wallet ${name}`);
     } else {
-      throw new QuorateError('usage', `checking drills needs a quorate.yaml with the wallet ${name}`, {
-        hint: "Its signing keys show that the manifest, and with it the custodians' keys, are genuine.",
+      throw new QuorateError('usage', `checking drills requires a quorate.yaml that defines the wallet ${name}`, {
+        hint: "Specify it with --config: its signing keys authenticate the manifest and the custodians' keys.",
       });
     }
     return values.as === undefined
@@ -71,11 +71,11 @@ async function drill(
   const { gpg, sshKeygen } = await context.programs();
   const custodian = findCustodian(signed.manifest, name);
   if (key !== undefined && (await sshKeygen.fingerprint(key, signal)) !== custodian.ssh) {
-    throw new QuorateError('key-unusable', `this is not the SSH key that the backup has for ${custodian.name}`, {
+    throw new QuorateError('key-unusable', `this SSH key does not match ${custodian.name}'s key in the backup`, {
       hint:
         custodian.ssh === undefined
-          ? 'It has none. Leave --key out, and add "ssh:" to the custodian in quorate.yaml for the next backup.'
-          : `Its fingerprint is ${custodian.ssh}.`,
+          ? 'The backup has no SSH key for this custodian. Omit --key, and add "ssh:" to the custodian in quorate.yaml for the next backup.'
+          : `Use the key with the fingerprint ${custodian.ssh}.`,
     });
   }
   announceGpg(context, { owner: custodian.name, object: 'the backup piece' });
@@ -92,10 +92,10 @@ async function drill(
     key && (await recordDrill(folder, signed, custodian, (request) => signer.sign({ ...request, key, signal })));
   const { wallet, node, epoch } = signed.manifest.header;
   context.output.result({ wallet, node, epoch, custodian: custodian.name, file: file ?? null }, () => [
-    `${custodian.name} can read their piece of the backup of ${node}, epoch ${epoch}`,
+    `${custodian.name} can decrypt their piece of ${node}'s backup, epoch ${epoch}`,
     ...(file === undefined
-      ? ['Nothing was recorded: --key signs the drill.']
-      : ['Hand in this file and its .sig, for the drills folder of the backup:', `  ${shownPath(context.cwd, file)}`]),
+      ? ['The drill was not recorded. Use --key to sign and record it.']
+      : ["Copy this file and its .sig file to the backup's drills folder:", `  ${shownPath(context.cwd, file)}`]),
   ]);
   return undefined;
 }
@@ -119,10 +119,10 @@ async function checkDrills(context: Context, folder: string, signed: SignedManif
       ]),
       ['custodian', 'last drill'],
     ),
-    ...invalid.map((file) => `not a signed drill of this backup: ${JSON.stringify(file)}`),
+    ...invalid.map((file) => `not a validly signed drill record for this backup: ${JSON.stringify(file)}`),
     ...damaged,
     '',
-    `${count} of ${custodians.length} custodians have drilled within a year; ${threshold} are needed`,
+    `${count} of ${custodians.length} custodians completed a drill within a year; ${threshold} are required`,
   ]);
   return count >= threshold && invalid.length + damaged.length === 0 ? EXIT.done : EXIT.unverified;
 }

@@ -16,15 +16,15 @@ export const command = defineCommand({
   arguments: [{ name: 'WALLET', description: 'the wallet that this node will join' }],
   options: { home: nodeOptions.home, ...tokenOptions, ...pinOptions },
   examples: [
-    { command: 'quorate shares enroll treasury', text: 'on the node; prints the key for quorate.yaml' },
+    { command: 'quorate shares enroll treasury', text: "on the node: create its signing key, and print the public key for quorate.yaml" },
     {
       command: 'quorate shares enroll treasury --module /usr/lib/hsm.so --token node --pin-file pin',
-      text: "the node's keys are created in its HSM and never leave it",
+      text: "create the node's keys in its HSM, which they never leave",
     },
   ],
   async run(context, values, [wallet = '']) {
     if (!isWalletName(wallet)) {
-      throw new QuorateError('usage', 'the name of a wallet consists of lowercase letters, digits and dashes');
+      throw new QuorateError('usage', 'a wallet name may contain only lowercase letters, digits and dashes');
     }
     const home = homeOf(context, values.home);
     await makeFolder(home);
@@ -57,8 +57,8 @@ async function enroll(
     return { ...enrolled, where: home, used };
   }
   if (before === undefined && (await readdir(home)).includes('signing.key')) {
-    throw new QuorateError('file-exists', `the node in ${home} already has its keys in files`, {
-      hint: 'Each node needs its own folder. Use another --home, and pin the new key with quorate shares replace-key.',
+    throw new QuorateError('file-exists', `the node in ${home} already has its keys in files, not in an HSM`, {
+      hint: 'Use a different --home folder, and pin the new key with quorate shares replace-key.',
     });
   }
   const chosen = named || before === undefined ? values : { module: before.module, serial: before.serial };

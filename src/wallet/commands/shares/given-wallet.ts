@@ -15,22 +15,22 @@ export const givenOptions = {
     value: 'NODE=KEY',
     repeat: true,
     description:
-      'instead of quorate.yaml: a node and its signing key; repeat it for each (QUORATE_SIGNING_KEYS, separated by spaces)',
+      'a node and its signing key, instead of quorate.yaml; repeat for each node (QUORATE_SIGNING_KEYS, space-separated)',
   },
   'threshold': { value: 'N', description: "the wallet's threshold (QUORATE_THRESHOLD)" },
-  'mount': { value: 'NAME', description: 'mount of the store (QUORATE_MOUNT; default: mpc)' },
+  'mount': { value: 'NAME', description: 'KV mount that stores the shares (QUORATE_MOUNT; default: mpc)' },
   'address': {
     value: 'URL',
     repeat: true,
-    description: "server of this node's store, or each peer of its cluster (BAO_ADDR, separated by spaces)",
+    description: "address of this node's server; repeat for each peer (BAO_ADDR, space-separated)",
   },
-  'ca': { value: 'FILE', description: 'its certificate authority (BAO_CACERT)' },
-  'pin': { value: 'SHA256', description: 'or the SHA-256 of its certificate' },
-  'cluster-id': { value: 'ID', description: 'expected id of the cluster (QUORATE_CLUSTER_ID)' },
-  'namespace': { value: 'PATH', description: 'namespace of the store and the login (BAO_NAMESPACE)' },
+  'ca': { value: 'FILE', description: "the server's CA certificate (BAO_CACERT)" },
+  'pin': { value: 'SHA256', description: "SHA-256 fingerprint of the server's certificate" },
+  'cluster-id': { value: 'ID', description: 'expected cluster id (QUORATE_CLUSTER_ID)' },
+  'namespace': { value: 'PATH', description: 'namespace of the KV mount and auth method (BAO_NAMESPACE)' },
   'login': {
     value: 'METHOD,...',
-    description: 'how to log in: approle,role-id=north,secret-id-file=... (QUORATE_LOGIN)',
+    description: 'auth method, such as approle,role-id=north,secret-id-file=... (QUORATE_LOGIN)',
   },
 } as const;
 
@@ -47,10 +47,10 @@ function givenWallet(context: Context, name: string, values: GivenValues): Known
   if (pinned.length === 0) {
     const alone = Object.keys(givenOptions).find((option) => values[option as keyof GivenValues] !== undefined);
     if (alone === undefined) return undefined;
-    throw new QuorateError('usage', `--${alone} requires --signing-key: otherwise quorate.yaml describes the wallet`);
+    throw new QuorateError('usage', `--${alone} requires --signing-key; without it, the settings come from quorate.yaml`);
   }
   if (!isWalletName(name))
-    throw new QuorateError('usage', 'the name of a wallet consists of lowercase letters, digits and dashes');
+    throw new QuorateError('usage', 'a wallet name may contain only lowercase letters, digits and dashes');
   const nodes = new Map<string, string>();
   for (const one of pinned) {
     const cut = one.indexOf('=');
@@ -73,7 +73,7 @@ function givenWallet(context: Context, name: string, values: GivenValues): Known
   }
   const address = values.address ?? wordsOf(env['BAO_ADDR'] ?? env['VAULT_ADDR']);
   if (address.length === 0)
-    throw new QuorateError('usage', `which server? Give --address, or set ${cliVariable('ADDR')}`);
+    throw new QuorateError('usage', `no server address: specify --address, or set ${cliVariable('ADDR')}`);
   const login = values.login ?? env['QUORATE_LOGIN'];
   const { ca, pin, namespace } = values;
   const clusterId = values['cluster-id'] ?? env['QUORATE_CLUSTER_ID'];
@@ -88,7 +88,7 @@ function givenWallet(context: Context, name: string, values: GivenValues): Known
   };
   const node = nodeOf(context, values.node);
   if (!nodes.has(node))
-    throw new QuorateError('usage', 'the key of this node itself is missing: --signing-key NODE=KEY');
+    throw new QuorateError('usage', "this node's own signing key is missing: add --signing-key NODE=KEY");
   const tlsRoots = new Map(
     wordsOf(env['QUORATE_TLS_ROOTS']).map((one): [string, string] => {
       const cut = one.indexOf('=');

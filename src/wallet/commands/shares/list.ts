@@ -27,11 +27,11 @@ interface Line {
 /** `quorate shares list`: the wallets of quorate.yaml, and the epoch of each. */
 export const command = defineCommand({
   options: walletOptions,
-  examples: [{ command: 'quorate shares list', text: 'exit 2 if a store cannot be reached, 3 if it is sealed' }],
+  examples: [{ command: 'quorate shares list', text: "list the wallets; exit 2 if a node's store is unreachable, 3 if it is sealed" }],
   async run(context, values) {
     const wallets = Object.keys((await context.config())?.wallets ?? {}).sort();
     if (wallets.length === 0) {
-      throw new QuorateError('usage', 'quorate.yaml has no wallet', { hint: 'Describe it under "wallets:".' });
+      throw new QuorateError('usage', 'quorate.yaml defines no wallets', { hint: 'Define a wallet under "wallets:".' });
     }
     const loginAt = operatorLogins(context);
     const away: Error[] = [];
@@ -45,7 +45,7 @@ export const command = defineCommand({
       const { committed, next, settled, advice } = statusOf(known.wallet, viewOf(known.wallet, statements), signs);
       const { threshold, nodes } = known.wallet;
       away.push(...faults.values());
-      reasons.push(...[...faults].map(([node, { message }]) => `${name}: ${node} was not read: ${message}`));
+      reasons.push(...[...faults].map(([node, { message }]) => `${name}: cannot read ${node}'s store: ${message}`));
       const which = { wallet: name, threshold, nodes: [...nodes.keys()].sort() };
       const where = { committed, settled, ...defined({ next }), advice: [...new Set(advice.map(({ code }) => code))] };
       return { ...which, ...where, away: [...faults.keys()], sharedRoot: shared };
@@ -71,10 +71,10 @@ function row(line: Line): string[] {
 const ADVICE_WORDS: Readonly<Record<Advice['code'], string>> = {
   'share-lost': 'a share is lost',
   'backup-missing': 'a backup is missing',
-  'epoch-kept': 'an earlier epoch is kept',
+  'epoch-kept': 'an earlier epoch is not retired',
   'store-rolled-back': 'a store was rolled back',
-  'unknown-signer': 'a signing key does not fit',
-  'attempts-differ': 'the nodes staged different attempts',
+  'unknown-signer': 'a signing key does not match',
+  'attempts-differ': 'the nodes staged different refresh attempts',
   'no-evidence': 'confirmed without evidence',
 };
 
@@ -86,6 +86,6 @@ function stateWords({ away, next, settled, committed, advice }: Line): string {
         ? advice.map((code) => ADVICE_WORDS[code]).join('; ') || 'all nodes agree'
         : committed === 0
           ? 'no epoch is committed'
-          : 'not all nodes have switched';
+          : 'not all nodes have switched epoch';
   return away.length === 0 ? state : `${state}; not read: ${away.join(', ')}`;
 }

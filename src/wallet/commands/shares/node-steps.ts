@@ -20,7 +20,7 @@ const NEW_SNAPSHOT =
   'older snapshots of this cluster only contain shares that can no longer be decrypted: take a new snapshot, and destroy the old ones';
 
 export const waitOption = {
-  wait: { value: 'SECONDS', description: "then take this node's steps until the epoch is settled, at most this long" },
+  wait: { value: 'SECONDS', description: "then continue this node's refresh steps until the epoch is settled, for at most this long" },
 } as const;
 
 export function deadlineOf(wait: string | undefined): number {
@@ -97,7 +97,7 @@ async function conclude(
       'epoch-conflict',
       `${wallet.name}: epoch ${staged} was abandoned, and its shares are not used`,
       {
-        hint: 'Run the protocol again on all nodes, while an operator runs quorate shares refresh --next --wait.',
+        hint: 'Run the MPC protocol again on all nodes, while an operator runs quorate shares refresh --next --wait.',
       },
     );
   }
@@ -170,8 +170,8 @@ export async function takeSteps(
     if (step.did === 'nothing') return { steps, waitsFor: step.waitsFor };
     const words = describeStep(step);
     if (steps.includes(words)) {
-      throw new QuorateError('outcome-unknown', `${node.name} ${words}, but its store did not keep that`, {
-        hint: 'Somebody else is writing there. Check the policies, and try again: nothing is lost.',
+      throw new QuorateError('outcome-unknown', `${node.name} ${words}, but the update was not saved in its store`, {
+        hint: 'Check the policies for another client that writes to the store, and try again. Nothing is lost.',
       });
     }
     steps.push(words);

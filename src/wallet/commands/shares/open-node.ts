@@ -21,7 +21,7 @@ import {
   walletOptions,
 } from './wallet.ts';
 
-export const walletArgument = { name: 'WALLET', description: 'a wallet of quorate.yaml' } as const;
+export const walletArgument = { name: 'WALLET', description: 'name of a wallet in quorate.yaml' } as const;
 export const onNodeOptions = { ...nodeOptions, ...walletOptions } as const;
 
 /**
@@ -80,8 +80,8 @@ export async function backupPlan(
 ): Promise<BackupPlan> {
   const config = known.config?.nodes[node]?.backup;
   if (known.config === undefined || config === undefined) {
-    throw new QuorateError('usage', `quorate.yaml describes no backup for ${node}`, {
-      hint: 'Give the node "backup:" with a threshold and its custodians, as docs/wallet-backup.md shows.',
+    throw new QuorateError('usage', `quorate.yaml defines no backup for ${node}`, {
+      hint: 'Add "backup:" with a threshold and custodians to the node; see docs/wallet-backup.md.',
     });
   }
   assertSeparateCustodians(known.wallet.name, known.config.nodes);
@@ -98,6 +98,6 @@ export async function backupPlan(
 export function warnOfSameDisk({ output }: Context, copies: readonly Pick<Copy, 'offDisk'>[]): void {
   if (copies.some(({ offDisk }) => offDisk)) return;
   output.warn(
-    "every copy of the backup is on the file system of the node's keys. Mount other storage, and run quorate shares backup --to there.",
+    "every copy of the backup is on the same file system as the node's keys. Mount separate storage, and run quorate shares backup --to DIR.",
   );
 }

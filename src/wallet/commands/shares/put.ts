@@ -26,21 +26,21 @@ const options = {
   ...onNodeOptions,
   'from-json': {
     description:
-      'the input is a JSON document with the share, its scheme, index, commitment and run (default: standard input)',
+      'read the share, scheme, index, commitment and run id from a JSON document (default: standard input)',
   },
   ...epochOption,
   'scheme': {
     value: 'NAME',
-    description: 'scheme of the share; feldman-secp256k1 and feldman-ed25519 are checked against the commitment',
+    description: 'secret sharing scheme; feldman-secp256k1 and feldman-ed25519 shares are verified against the commitment',
   },
-  'index': { value: 'INDEX', description: "the node's x-coordinate or party id, in decimal or after 0x" },
+  'index': { value: 'INDEX', description: "the node's x-coordinate or party id, in decimal or 0x hexadecimal" },
   'commitment': {
     value: 'HEX',
     repeat: true,
-    description: "a point of the public commitment, the wallet's public key first; repeat it for each",
+    description: "a point of the public commitment; repeat for each, starting with the wallet's public key",
   },
-  'run': { value: 'RUN', description: 'id of the protocol run; shares of two runs are never committed together' },
-  'share-file': { value: 'FILE', description: 'file with the share, at most 4 MiB' },
+  'run': { value: 'RUN', description: 'id of the MPC protocol run; shares from different runs are never committed together' },
+  'share-file': { value: 'FILE', description: 'file that contains the share, at most 4 MiB' },
   'share-fd': { value: 'N', description: 'read the share from this open file descriptor; 0 is standard input' },
   ...waitOption,
 } as const;
@@ -55,12 +55,12 @@ export const command = defineCommand({
   examples: [
     {
       command: 'mpc-keygen | quorate shares put treasury --node north --from-json --wait 600',
-      text: 'on each node, while an operator runs quorate shares refresh',
+      text: 'on each node: store a new share, while an operator runs quorate shares refresh',
     },
     {
       command:
         'mpc-keygen | quorate shares put treasury --node north --scheme dkls23 --index 0 --run 7f3a --share-fd 0',
-      text: 'a program that prints only the bytes of its share',
+      text: 'store a share from a program that prints only its raw bytes',
     },
   ],
   async run(context, values, [name = '']) {
@@ -79,7 +79,7 @@ export const command = defineCommand({
           ? 'it matches its commitment'
           : known.wallet.verifier?.readsShare === true
             ? 'the verifier accepts it'
-            : 'its content was not checked';
+            : 'its content was not verified';
       return await reportStaged(context, known, node, {
         epoch,
         wait: values.wait,
@@ -108,7 +108,7 @@ function complete({ scheme, index, commitment = [], run, epoch }: Described, sha
   if (scheme !== undefined && index !== undefined) return { share, scheme, index, commitment, run, epoch };
   const missing = scheme === undefined ? 'scheme' : 'index';
   throw new QuorateError('usage', `--${missing} is missing`, {
-    hint: `Give the option, or "${missing}" in a JSON document with --from-json.`,
+    hint: `Specify the option, or set "${missing}" in a JSON document and use --from-json.`,
   });
 }
 
@@ -134,7 +134,7 @@ function merge(options: Described, document: Described): Described {
   const either = <K extends keyof Described>(key: K): Described[K] => {
     if (options[key] === undefined) return document[key];
     if (document[key] === undefined || isDeepStrictEqual(options[key], document[key])) return options[key];
-    throw new QuorateError('usage', `--${key} and the document give different values`, { hint: 'Nothing was stored.' });
+    throw new QuorateError('usage', `--${key} conflicts with the value in the JSON document`, { hint: 'Nothing was stored.' });
   };
   return {
     scheme: either('scheme'),
@@ -149,8 +149,8 @@ async function readInput(context: Context, values: Values, limit: number): Promi
   const file = values['share-file'];
   const descriptor = values['share-fd'] ?? (file === undefined && values['from-json'] === true ? '0' : undefined);
   if ((file === undefined) === (descriptor === undefined)) {
-    throw new QuorateError('usage', 'where is the share? Give either --share-file or --share-fd', {
-      hint: 'It cannot be an argument, which other users could see.',
+    throw new QuorateError('usage', 'specify either --share-file or --share-fd to provide the share', {
+      hint: 'Do not pass a share as an argument, where other users could see it.',
     });
   }
   if (file !== undefined) {

@@ -22,33 +22,33 @@ export const command = defineCommand({
   arguments: [walletArgument],
   options: {
     ...onNodeOptions,
-    wait: { value: 'SECONDS', description: 'wait until every node has switched, at most this long' },
+    wait: { value: 'SECONDS', description: 'maximum time to wait for all nodes to switch to the new epoch' },
     next: { description: 'for an operator, with --wait: wait for a new epoch, even if no node has staged it yet' },
     abandon: {
       value: 'EPOCH',
       description:
-        'with --node: abandon this epoch for all nodes, if this node has not signed it; or, if it is committed, abandon this ' +
-        "node's lost share of it",
+        'with --node: abandon this epoch for all nodes, unless this node has signed it; for a committed epoch, abandon this ' +
+        "node's lost share",
     },
-    republish: { description: "with --node: put this node's copy of the commit record back, if no store has it" },
+    republish: { description: "with --node: publish this node's copy of the commit record, if no store has it" },
   },
   examples: [
     {
       command: 'quorate shares refresh treasury --node north',
-      text: 'on a node: takes its next steps (sign, back up, confirm, retire)',
+      text: 'on a node: run its next refresh steps (sign, back up, confirm, retire)',
     },
     {
       command: 'quorate shares refresh treasury --next --wait 600',
-      text: 'by an operator: copies the statements of the nodes to each other',
+      text: "as an operator: copy the nodes' signed statements between their stores",
     },
   ],
   async run(context, values, [name = '']) {
     const until = deadlineOf(values.wait);
     if ((values.abandon ?? values.republish) !== undefined && values.node === undefined) {
-      throw new QuorateError('usage', '--abandon and --republish only work on a node, with --node');
+      throw new QuorateError('usage', '--abandon and --republish must be run on a node, with --node');
     }
     if (values.next === true && (values.node !== undefined || values.wait === undefined)) {
-      throw new QuorateError('usage', '--next needs --wait, and is for an operator, without --node');
+      throw new QuorateError('usage', '--next requires --wait, and cannot be combined with --node');
     }
     if (values.node === undefined) {
       return copyStatements(context, await knownWallet(context, name, values), until, values.next === true);
@@ -82,7 +82,7 @@ async function copyStatements(context: Context, known: DescribedWallet, until: n
     if (isDone || Date.now() >= until) {
       const copied = { ...gathered, lacks: new Map([...gathered.lacks].map(([node]) => [node, 0])) };
       reportStatus(context, known, copied, shared, { carried: gathered.carried });
-      if (status.committed < wanted) context.output.warn(`no new epoch was committed while --next waited for one`);
+      if (status.committed < wanted) context.output.warn(`no new epoch was committed before --wait expired`);
       if (gathered.faults.size > 0) return exitFor([...gathered.faults.values()]);
       return isDone ? EXIT.done : EXIT.sealed;
     }

@@ -21,17 +21,17 @@ export const command = defineCommand({
   options: {
     ...walletOptions,
     'node': { value: 'NAME', description: 'the node whose signing key is lost or stolen' },
-    'key': { value: 'PUBLIC-KEY', description: 'its new key, as quorate shares enroll printed it on the node' },
+    'key': { value: 'PUBLIC-KEY', description: "the node's new public key, as printed by quorate shares enroll" },
     'last-epoch': {
       value: 'N',
-      description: 'the last epoch for which the old key counts (default: the last one that it signed in any store)',
+      description: 'last epoch for which the old key is valid (default: the last epoch it signed in any store)',
     },
     'yes': { description: 'change quorate.yaml without asking' },
   },
   examples: [
     {
       command: 'quorate shares replace-key treasury --node north --key "$NEW_KEY"',
-      text: 'by an operator; shows the change to quorate.yaml, and the next steps',
+      text: 'as an operator: show the change to quorate.yaml, and the next steps',
     },
   ],
   async run(context, values, [name = '']) {
@@ -39,7 +39,7 @@ export const command = defineCommand({
     if (node === undefined || key === undefined || !isPinnedKey(key)) {
       throw new QuorateError(
         'usage',
-        'give --node, and --key with the key that quorate shares enroll printed on that node',
+        'specify --node, and --key with the key that quorate shares enroll printed on that node',
       );
     }
     const known = await knownWallet(context, name, values);
@@ -51,9 +51,9 @@ export const command = defineCommand({
       if (signs.unknownSigners.includes(node)) {
         throw new QuorateError(
           'statement-invalid',
-          `quorate.yaml has this key, but not the one that signed ${node}'s statements`,
+          `quorate.yaml has the new key, but lacks the old key that signed ${node}'s statements`,
           {
-            hint: "Put the old key back from the file's history or from another node, and run this command again.",
+            hint: "Restore the old key from the file's history or from another node, and run this command again.",
           },
         );
       }
@@ -63,7 +63,7 @@ export const command = defineCommand({
       return undefined;
     }
     if ([...wallet.nodes.values(), ...(wallet.formerKeys ?? []).map((one) => one.key)].includes(key)) {
-      throw new QuorateError('usage', 'this key belongs to another node, or was replaced before', {
+      throw new QuorateError('usage', 'this key belongs to another node, or is a former signing key', {
         hint: 'Create a new one with quorate shares enroll, in a folder without a signing key.',
       });
     }
@@ -79,11 +79,11 @@ export const command = defineCommand({
     await agree(
       context,
       values.yes === true,
-      `Did ${node}'s own people read this key to you, and should quorate.yaml be changed?`,
+      `Has ${node}'s operator confirmed this key to you, and should quorate.yaml be changed?`,
     );
     await rewriteFile(config.file, text);
     context.output.result({ wallet: name, node, changed: true, signingKey: key, lastEpoch }, () => [
-      `${node} has a new key in quorate.yaml. The old one counts up to epoch ${lastEpoch}.`,
+      `${node} has a new key in quorate.yaml. The old key is valid up to epoch ${lastEpoch}.`,
       ...nextSteps(known, node).flatMap(([text, command], at) => [
         ...hangingLines(`  ${at + 1}. `, text),
         ...(command === undefined ? [] : [`       ${command}`]),
@@ -99,14 +99,14 @@ async function findLastEpoch(context: Context, known: DescribedWallet, node: str
   const { statements, faults } = await gather(wallet, (await openStores(context, known)).reached);
   for (const [other, { message }] of faults) {
     if (other === node) continue;
-    throw new QuorateError('server-unreachable', `the store of ${other} was not read: ${message}`, {
-      hint: "It shows which epochs the old key signed. If it is lost too, give --last-epoch with the last backup's epoch.",
+    throw new QuorateError('server-unreachable', `cannot read ${other}'s store: ${message}`, {
+      hint: "That store is needed to find the epochs that the old key signed. If it is lost too, set --last-epoch to the last backup's epoch.",
     });
   }
   const last = Math.max(0, ...statements.filter((one) => one.node === node).map((one) => epochOf(wallet, one) ?? 0));
   if (last > 0) return last;
-  throw new QuorateError('epoch-uncommitted', `no store has a statement that the present key of ${node} signed`, {
-    hint: 'If the stores are new, give --last-epoch with the epoch of the last backup. For a wallet without shares, give 0.',
+  throw new QuorateError('epoch-uncommitted', `no store has a statement signed with ${node}'s current key`, {
+    hint: "If the stores are new, set --last-epoch to the last backup's epoch. For a wallet without shares, set it to 0.",
   });
 }
 
@@ -115,9 +115,9 @@ function withNewKey(text: string, node: readonly string[], key: string, former: 
   if (replaced === undefined) {
     throw new QuorateError(
       'document-invalid',
-      'the signing key is not written in the node itself, so it cannot be replaced',
+      "cannot replace the signing key: it is not written directly in the node's entry",
       {
-        hint: 'Write the key into the node in place of its YAML alias.',
+        hint: 'Replace the YAML alias in the node\'s entry with the key itself.',
       },
     );
   }
@@ -133,11 +133,11 @@ function nextSteps({ wallet, tlsRoots }: DescribedWallet, node: string): (readon
   return [
     ...(tlsRoots.has(node) ? [root] : []),
     [
-      'Review the file, and give it to every node, operator and custodian. Generate units and manifests again. The other nodes keep running meanwhile.',
+      'Review the file, and distribute it to every node, operator and custodian. Regenerate the units and manifests. The other nodes can keep running.',
     ],
     ['Update the stores:', `quorate shares refresh ${wallet.name}`],
     [`On ${node}, check its share:`, `quorate shares verify ${on}`],
     ['If the share is lost, restore it there:', `quorate shares restore ${on} --backup DIR`],
-    ["Refresh the shares with the MPC program, because the old disk or key may be in somebody's hands."],
+    ['Refresh the shares with the MPC program, because the old disk or key may be compromised.'],
   ];
 }

@@ -13,12 +13,12 @@ export const command = defineCommand({
   arguments: [walletArgument],
   options: {
     ...nodeOptions,
-    'backup': { value: 'DIR', description: 'the folder of the backup' },
-    'trial': { description: 'open and check the backup, and store nothing' },
-    'go-back': { description: 'the backup is of an earlier epoch, to which all nodes go back' },
+    'backup': { value: 'DIR', description: 'backup folder to restore from' },
+    'trial': { description: 'decrypt and verify the backup, but store nothing' },
+    'go-back': { description: 'restore an earlier epoch; all nodes must revert to it' },
     'share-file': {
       ...shareOptions['share-file'],
-      description: "a custodian's file from the backup's pieces folder; once for each",
+      description: "a custodian's file from the backup's pieces folder; repeat for each",
     },
     'share-fd': shareOptions['share-fd'],
     ...remoteOption,
@@ -29,16 +29,16 @@ export const command = defineCommand({
   examples: [
     {
       command: 'quorate shares restore treasury --node north --backup /mnt/backup/treasury-north-epoch-2-5c1f09aa',
-      text: 'on the node, with its custodians at the terminal',
+      text: "on the node: restore its share, with the backup custodians at the terminal",
     },
     {
       command: 'quorate shares restore treasury --node north --backup "$BACKUP" --trial --remote handover',
-      text: 'once a year: custodians on their own machines; nothing is stored',
+      text: 'test the backup once a year, with remote custodians; nothing is stored',
     },
   ],
   async run(context, values, [wallet = '']) {
     if (values.backup === undefined)
-      throw new QuorateError('usage', '--backup is missing: name the folder of the backup');
+      throw new QuorateError('usage', '--backup is missing: specify the backup folder');
     const node = nodeOf(context, values.node);
     const { cluster } = placeOf(await knownWallet(context, wallet, { 'accept-shared-root': true }), node).choice;
     const script = {

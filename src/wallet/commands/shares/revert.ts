@@ -12,20 +12,20 @@ export const command = defineCommand({
   arguments: [walletArgument],
   options: {
     ...onNodeOptions,
-    to: { value: 'EPOCH', description: 'the earlier epoch whose shares all nodes go back to' },
+    to: { value: 'EPOCH', description: 'earlier epoch whose shares all nodes revert to' },
     ...epochOption,
     ...waitOption,
   },
   examples: [
     {
       command: 'quorate shares revert treasury --node north --to 1 --wait 600',
-      text: 'on every node, while an operator runs quorate shares refresh --next --wait',
+      text: 'on every node: revert to epoch 1, while an operator runs quorate shares refresh --next --wait',
     },
   ],
   async run(context, values, [name = '']) {
     if (values.to === undefined) {
       throw new QuorateError('usage', '--to is missing', {
-        hint: 'quorate shares status shows which epochs are kept.',
+        hint: 'Run quorate shares status to see which epochs are still kept.',
       });
     }
     const [to, next] = [wholeNumber(values.to, '--to'), parseEpoch(values.epoch)];
@@ -33,6 +33,6 @@ export const command = defineCommand({
     const known = await nodeWallet(context, name, values);
     const node = await openNode(context, known, values);
     const { epoch } = await stageKept(known.wallet, node, to, next);
-    return reportStaged(context, known, node, { epoch, wait: values.wait, note: `the share of epoch ${to} again` });
+    return reportStaged(context, known, node, { epoch, wait: values.wait, note: `reverts to the share of epoch ${to}` });
   },
 });

@@ -19,27 +19,27 @@ import { type DescribedWallet, knownWallet, placeOf, sharedRootLines, walletOpti
 
 /** `quorate shares setup WALLET`: creates the nodes' mounts, policies and roles, or reports how the servers differ. */
 export const command = defineCommand({
-  arguments: [{ name: 'WALLET', description: 'a wallet of quorate.yaml' }],
+  arguments: [{ name: 'WALLET', description: 'name of a wallet in quorate.yaml' }],
   options: {
     ...walletOptions,
     'node': { value: 'NAME', repeat: true, description: 'only this node; can be repeated' },
-    'check': { description: 'only compare; exit 5 if a server differs from the file' },
-    'yes': { description: 'make the changes without asking' },
+    'check': { description: 'change nothing; exit 5 if a server differs from quorate.yaml' },
+    'yes': { description: 'apply the changes without asking' },
     'secret-ids': {
       value: 'DIR',
       description: 'also issue a secret id for each AppRole node into this folder; existing files are kept',
     },
   },
   examples: [
-    { command: 'quorate shares setup treasury', text: 'shows what would change on each cluster, asks, and applies it' },
-    { command: 'quorate shares setup treasury --node north', text: 'only on the cluster of north, by its operators' },
+    { command: 'quorate shares setup treasury', text: 'show the changes for each cluster, and apply them after confirmation' },
+    { command: 'quorate shares setup treasury --node north', text: "set up only north's cluster, as one of its operators" },
     {
       command: 'quorate shares setup treasury --node north --secret-ids .',
-      text: 'also writes the secret id that north logs in with',
+      text: "also write north's AppRole secret id to the current folder",
     },
     {
       command: 'quorate shares setup treasury --check',
-      text: 'for a nightly job: exit 5 if somebody has changed something',
+      text: 'in a nightly job: exit 5 if the server configuration has changed',
     },
   ],
   async run(context, values, [name = '']) {
@@ -47,7 +47,7 @@ export const command = defineCommand({
     const folder = values['secret-ids'];
     if (check && folder !== undefined) {
       throw new QuorateError('usage', '--secret-ids cannot be used with --check, which changes nothing', {
-        hint: 'Leave out one of the two options.',
+        hint: 'Omit one of the two options.',
       });
     }
     const known = await knownWallet(context, name, values);
@@ -60,7 +60,7 @@ export const command = defineCommand({
     const warnings = found.flatMap((one) => one.warnings);
     const secretIds =
       folder === undefined ? undefined : await planSecretIds(name, known.config, nodes, resolve(context.cwd, folder));
-    if (secretIds?.length === 0) warnings.push('no secret id is issued: none of the nodes has an AppRole role');
+    if (secretIds?.length === 0) warnings.push('no secret id was issued: none of the nodes has an AppRole role');
     const missing = secretIds?.filter(({ exists }) => !exists) ?? [];
 
     const targets: SetupTarget[] = [];
@@ -69,14 +69,14 @@ export const command = defineCommand({
       const { changes, lacksParts } = await compareNode(context, name, one, check);
       if (lacksParts) {
         warnings.push(
-          `the policy of ${node} allows no share above 256 KiB: run quorate shares setup ${name} to update it`,
+          `${node}'s policy does not support shares over 256 KiB: run quorate shares setup ${name} to update it`,
         );
       }
       const created = changes.filter(({ state }) => state === 'new').map(({ resource }) => resource.path);
       const dead = secretIds?.find((file) => file.node === node && file.exists && created.includes(file.rolePath));
       if (dead !== undefined) {
         warnings.push(
-          `${dead.file} is older than the role of ${node}, so it cannot log in: move it away, and run this again`,
+          `${dead.file} is older than ${node}'s role, so its secret id is invalid: move the file away, and run this command again`,
         );
       }
       const issued = missing.filter((file) => file.node === node).map(({ rolePath }) => `${rolePath}/secret-id`);

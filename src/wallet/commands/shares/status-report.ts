@@ -83,7 +83,7 @@ function stateLines({ output: { paint } }: Context, status: WalletStatus): strin
       .filter(({ contradicted }) => contradicted.length > 0)
       .map(
         ({ node, contradicted }) =>
-          `${node} contradicted itself in epoch ${contradicted.join(' ')}: quorate shares verify`,
+          `${node} signed contradictory statements in epoch ${contradicted.join(' ')}: run quorate shares verify`,
       ),
     ...status.advice.flatMap(({ severity, text }) =>
       hangingLines(severity === 'wrong' ? paint.bad('WRONG  ') : paint.strong('open   '), text),
@@ -108,7 +108,7 @@ function survivalLines({ output: { paint } }: Context, survival: readonly Surviv
   };
   return [
     '',
-    "By the nodes' reports, does the wallet survive the loss of",
+    "According to the nodes' reports, the wallet survives the loss of:",
     ...survival.flatMap(({ loss, survives, reason }) =>
       hangingLines(`  ${LOSSES[loss].padEnd(15)}${words[survives]}  `, reason),
     ),

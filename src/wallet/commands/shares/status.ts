@@ -8,7 +8,7 @@ import { knownWallet, walletOptions } from './wallet.ts';
 
 /** `quorate shares status WALLET`: the nodes' statements, and the losses that the wallet survives. It reads no secret. */
 export const command = defineCommand({
-  arguments: [{ name: 'WALLET', description: 'a wallet of quorate.yaml' }],
+  arguments: [{ name: 'WALLET', description: 'name of a wallet in quorate.yaml' }],
   options: {
     ...walletOptions,
     export: {
@@ -17,7 +17,7 @@ export const command = defineCommand({
     },
   },
   examples: [
-    { command: 'quorate shares status treasury', text: 'exit 2 if a store cannot be reached, 3 if it is sealed' },
+    { command: 'quorate shares status treasury', text: "show each node's epoch; exit 2 if a store is unreachable, 3 if it is sealed" },
   ],
   async run(context, values, [name = '']) {
     const known = await knownWallet(context, name, values);
@@ -29,7 +29,7 @@ export const command = defineCommand({
       const away = [...gathered.faults.keys()];
       if (away.length > 0) {
         context.output.warn(
-          `the export lacks the store of ${away.join(', ')}: to start with it, a node needs those of all others`,
+          `the export lacks the store of ${away.join(', ')}: a node can boot from it only if it has the stores of all other nodes`,
         );
       }
     }

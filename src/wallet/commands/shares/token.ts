@@ -30,8 +30,8 @@ export async function readNodeToken(home: string): Promise<NodeToken | undefined
   if (text === undefined) return undefined;
   const result = v.safeParse(v.pipe(v.string(), v.parseJson(), schema), text);
   if (result.success) return result.output;
-  throw new QuorateError('file-invalid', `${fileOf(home)} does not say which token has the keys of this node`, {
-    hint: 'It was written by quorate shares enroll: restore it, or enroll the node again.',
+  throw new QuorateError('file-invalid', `${fileOf(home)} is invalid: it does not identify the HSM token with this node's keys`, {
+    hint: 'Restore the file, or enroll the node again with quorate shares enroll.',
   });
 }
 
@@ -43,8 +43,8 @@ export async function keepNodeToken(home: string, token: NodeToken): Promise<voi
     return;
   }
   if (before.module === token.module && before.serial === token.serial) return;
-  throw new QuorateError('file-exists', `the node in ${home} already has its keys in another token`, {
-    hint: 'Each node needs its own folder. Use another --home, or that token.',
+  throw new QuorateError('file-exists', `the node in ${home} already has its keys in another HSM token`, {
+    hint: 'Use that HSM token, or a different --home folder: each node needs its own.',
   });
 }
 

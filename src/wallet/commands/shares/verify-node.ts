@@ -39,7 +39,7 @@ export async function verifyNode(
     for (const epoch of (await node.keys.epochs()).filter((one) => one < current.epoch).sort((a, b) => a - b)) {
       await attempt(epoch, 'open', async () => {
         await readOwnHeader(known.wallet, node, epoch);
-        return [{ verdict: 'open', text: 'its share is kept, and was decrypted' }];
+        return [{ verdict: 'open', text: 'its share is still stored, and was decrypted' }];
       });
     }
     await attempt(current.epoch, 'wrong', () => checkBackups(context, known, node, current, values));
@@ -53,7 +53,7 @@ async function checkShare(wallet: Wallet, node: Node, current: EpochView): Promi
   const words = {
     commitment: 'matches its commitment',
     verifier: 'the verifier accepts it',
-    none: 'its content was not checked',
+    none: 'its content was not verified',
   };
   return [{ verdict: 'good', text: `its share was decrypted, and ${words[check ?? 'none']}` }];
 }
@@ -69,7 +69,7 @@ async function checkBackups(
   if (wallet.backups?.has(name) !== true) return [];
   const plan = known.config && (await backupPlan(context, known, name, values));
   if (plan === undefined || plan.config.copies.length === 0) {
-    const text = 'its backup was not read, because quorate.yaml names no folder: quorate shares backup --to reads one';
+    const text = 'its backup was not verified, because quorate.yaml lists no backup folder: run quorate shares backup --to DIR';
     return missingBackups(wallet, current).includes(name) ? [] : [{ verdict: 'open', text }];
   }
   const findings: Finding[] = [];
@@ -80,10 +80,10 @@ async function checkBackups(
     const problem =
       found.find((one) => 'problem' in one)?.problem ??
       `${folder} has no backup of this epoch for the custodians in quorate.yaml`;
-    const where = offDisk ? '' : ", but is on the file system of the node's keys";
+    const where = offDisk ? '' : ", but is on the same file system as the node's keys";
     findings.push(
       good === undefined
-        ? { verdict: 'wrong', text: `${problem}. While the share can be read, quorate shares backup writes it again` }
+        ? { verdict: 'wrong', text: `${problem}. Run quorate shares backup to rewrite it while the share is still readable` }
         : { verdict: offDisk ? 'good' : 'open', text: `${good.folder} matches its signed manifest${where}` },
     );
   }

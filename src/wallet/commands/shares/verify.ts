@@ -18,24 +18,24 @@ export const command = defineCommand({
   arguments: [walletArgument],
   options: {
     ...onNodeOptions,
-    node: { value: 'NAME', description: 'on this node: decrypt its share, and read its backups' },
+    node: { value: 'NAME', description: 'run on this node: decrypt its share, and verify its backups' },
   },
   examples: [
     {
       command: 'quorate shares verify treasury',
-      text: 'exit 5 if something is wrong, 2 if a store cannot be reached, 3 if it is sealed',
+      text: 'check all stores; exit 5 on a problem, 2 if a store is unreachable, 3 if it is sealed',
     },
-    { command: 'quorate shares verify treasury --node north', text: 'every night, on each node; changes nothing' },
+    { command: 'quorate shares verify treasury --node north', text: 'nightly, on each node: check its share and backups; changes nothing' },
   ],
   async run(context, values, [name = '']) {
     if (values.node === undefined) {
-      if (values.home !== undefined) throw new QuorateError('usage', '--home goes with --node');
+      if (values.home !== undefined) throw new QuorateError('usage', '--home requires --node');
       const known = await knownWallet(context, name, values);
       const { reached, shared } = await openStores(context, known);
       const stores = await Promise.all(reached.map(seenStore));
       const findings = await verifyWallet(known.wallet, stores, publicChecker(context, known.wallet));
       const exit = report(context, known, findings, shared, stores);
-      context.output.say(`No share was decrypted. On each node: quorate shares verify ${name} --node NODE`);
+      context.output.say(`No share was decrypted. On each node, run: quorate shares verify ${name} --node NODE`);
       return exit;
     }
     const known = await nodeWallet(context, name, values);
@@ -70,7 +70,7 @@ function report(
 
 async function seenStore({ node, store, fault }: Reached): Promise<SeenStore> {
   if (store === undefined) {
-    const away = isQuorateError(fault) ? fault : new QuorateError('server-unreachable', 'it was not reached');
+    const away = isQuorateError(fault) ? fault : new QuorateError('server-unreachable', 'the server is unreachable');
     return { node, statements: away, envelopes: away };
   }
   const [statements, envelopes] = await Promise.all([orFault(store.statements()), orFault(store.envelopes())]);
@@ -110,7 +110,7 @@ function findingLines({ output: { paint } }: Context, findings: readonly Finding
     good: paint.good('good '),
     open: paint.strong('open '),
     wrong: paint.bad('WRONG'),
-    unreachable: paint.bad('AWAY '),
+    unreachable: paint.bad('DOWN '),
   };
   const subjects = findings.map(({ node, epoch }) =>
     [...(epoch === undefined ? [] : [`epoch ${epoch}`]), ...(node === undefined ? [] : [node])].join(', '),

@@ -43,7 +43,7 @@ interface Place extends Pick<WalletConfig['nodes'][string], 'mount'> {
 /** The option of every command that reads a wallet from quorate.yaml. */
 export const walletOptions = {
   'accept-shared-root': {
-    description: 'continue even if nodes share a cluster, whose root can read all their stores',
+    description: 'continue even if nodes share a cluster, where a root token can read all their stores',
   },
 } as const;
 
@@ -76,8 +76,8 @@ export async function knownWallet(
   const found = config?.wallets[name];
   if (found === undefined) {
     const names = Object.keys(config?.wallets ?? {});
-    throw new QuorateError('usage', 'quorate.yaml has no wallet of that name', {
-      hint: names.length === 0 ? 'Describe it under "wallets:".' : `It has: ${names.join(', ')}.`,
+    throw new QuorateError('usage', 'quorate.yaml has no wallet with that name', {
+      hint: names.length === 0 ? 'Define the wallet under "wallets:".' : `Available wallets: ${names.join(', ')}.`,
     });
   }
   const clusters = config?.clusters ?? {};
@@ -110,16 +110,16 @@ export function homeOf(context: Context, home: string | undefined): string {
 export function placeOf({ wallet, places }: KnownWallet, node: string): Place {
   const place = places.get(node);
   if (place !== undefined) return place;
-  throw new QuorateError('usage', `${wallet.name} has no node of that name`, {
-    hint: `It has: ${[...wallet.nodes.keys()].join(', ')}.`,
+  throw new QuorateError('usage', `${wallet.name} has no node with that name`, {
+    hint: `Nodes of this wallet: ${[...wallet.nodes.keys()].join(', ')}.`,
   });
 }
 
 /** @throws QuorateError `cluster-mismatch`, where an id is pinned and the cluster has another. */
 export function refuseOtherCluster(node: string, pinned: string | undefined, id: string | undefined): void {
   if (pinned === undefined || id?.toLowerCase() === pinned.toLowerCase()) return;
-  throw new QuorateError('cluster-mismatch', `the cluster of ${node} does not have the cluster-id in quorate.yaml`, {
-    hint: 'Do not continue: the cluster was replaced, or this is a man-in-the-middle.',
+  throw new QuorateError('cluster-mismatch', `the id of ${node}'s cluster does not match the cluster-id in quorate.yaml`, {
+    hint: 'Do not continue: the cluster was replaced, or this is a man-in-the-middle attack.',
   });
 }
 
@@ -131,7 +131,7 @@ export async function clusterIdOf(context: Context, { peer }: Session): Promise<
 export function nodeOf(context: Context, node: string | undefined): string {
   const name = node ?? context.env['QUORATE_NODE_NAME'];
   if (name !== undefined && name !== '') return name;
-  throw new QuorateError('usage', 'which node of the wallet is this? Give --node NAME, or set QUORATE_NODE_NAME');
+  throw new QuorateError('usage', 'no node specified: use --node NAME, or set QUORATE_NODE_NAME');
 }
 
 /** What says which node this machine is, and how its token is opened. */
@@ -177,7 +177,7 @@ function withLostTokenHint(error: unknown): never {
   throw new QuorateError(error.code, error.message, {
     hint:
       "Connect the node's HSM. If it is lost, run quorate shares enroll with a new token and an empty --home, and then " +
-      'quorate shares replace-key, which names the steps up to the restore.',
+      'quorate shares replace-key, which lists the steps to restore the share.',
   });
 }
 
@@ -185,12 +185,12 @@ function findOtherKey(wallet: Wallet, node: string, key: string, home: string): 
   if ((wallet.nodes.get(node) ?? key) === key) return undefined;
   if (wallet.formerKeys?.some((former) => former.key === key) === true) {
     return new QuorateError('key-unusable', `the signing key in ${home} was replaced`, {
-      hint: 'Use the folder with the present key. If that is lost, run quorate shares enroll with an empty --home.',
+      hint: 'Use the folder with the current key. If that key is lost, run quorate shares enroll with an empty --home.',
     });
   }
-  return new QuorateError('key-unusable', `the signing key in ${home} is not that of ${node} in quorate.yaml`, {
+  return new QuorateError('key-unusable', `the signing key in ${home} does not match ${node}'s key in quorate.yaml`, {
     hint:
-      'Check --node and --home. If this is a new key, an operator pins it, and gives every machine the changed file: ' +
+      'Check --node and --home. If the key is new, have an operator pin it and distribute the changed file to every machine: ' +
       `quorate shares replace-key ${wallet.name} --node ${node} --key ${key}`,
   });
 }
@@ -262,7 +262,7 @@ function refuseSharedRoot(wallet: string, shared: SharedRoot, accepted: boolean)
   const [one] = shared;
   if (one === undefined || accepted) return;
   throw new QuorateError('policy', `${one.join(' and ')} of ${wallet} store their shares on the same cluster`, {
-    hint: 'Its root can read both stores. Give each node its own cluster, or set accept-shared-root: true.',
+    hint: 'Give each node its own cluster, or set accept-shared-root: true. A root token there can read both stores.',
   });
 }
 
@@ -274,8 +274,8 @@ function refuseSamePlace(wallet: string, { nodes }: WalletConfig, clusters: Clus
     const place = JSON.stringify([clusters[cluster]?.peers[0]?.address ?? cluster, inside, mount]);
     const other = places.get(place);
     if (other !== undefined) {
-      throw new QuorateError('policy', `${other} and ${node} of ${wallet} store their shares in the same place`, {
-        hint: 'Give each its own mount or namespace, or ideally its own cluster.',
+      throw new QuorateError('policy', `${other} and ${node} of ${wallet} store their shares at the same KV path`, {
+        hint: 'Give each node its own mount or namespace, or ideally its own cluster.',
       });
     }
     places.set(place, node);
@@ -283,5 +283,5 @@ function refuseSamePlace(wallet: string, { nodes }: WalletConfig, clusters: Clus
 }
 
 export function sharedRootLines(shared: SharedRoot): string[] {
-  return shared.map((nodes) => `${nodes.join(' and ')} share a cluster, whose root can read their stores`);
+  return shared.map((nodes) => `${nodes.join(' and ')} share a cluster, where a root token can read their stores`);
 }

@@ -98,7 +98,7 @@ function findLoneCustodian(
       code: 'read-threshold',
       wallet,
       who,
-      what: `${who} can read ${ways.length} shares of ${wallet}, by a login and as a custodian; ${threshold} make up the key`,
+      what: `${who} can read ${ways.length} shares of ${wallet}, by logging in and as a custodian; ${threshold} reconstruct the key`,
       nodes: ways.map(({ node }) => ({ wallet, node })),
       ways: [],
       mend: `Change the ${custody.kind} custodians of ${custody.node}, so that ${who} alone does not reach their threshold.`,

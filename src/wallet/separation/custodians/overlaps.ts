@@ -34,7 +34,7 @@ function describeOverlap(wallet: string, one: Quorum, other: Quorum, identities:
       ...common,
       what: `${enough} custodians are enough to unseal both ${one.source} and ${other.source}, instead of ${needed}: ${who} hold${both.length === 1 ? 's' : ''} shares of both`,
       nodes: [],
-      mend: `Give the shares of one seal to other people: run quorate rotate-root-key on ${other.source}.`,
+      mend: `Give the key shares of one seal to different custodians: run quorate rotate-root-key on ${other.source}.`,
     };
   }
   const duties = [one, other].map(({ kind, source }) => `the ${kind} of ${source}`).join(' and ');
@@ -43,6 +43,6 @@ function describeOverlap(wallet: string, one: Quorum, other: Quorum, identities:
     wallet,
     what: `${enough} custodians are enough to read the shares of both ${one.node} and ${other.node} of ${wallet}, instead of ${needed}: ${who} ${both.length === 1 ? 'is a custodian' : 'are custodians'} of ${duties}`,
     nodes: [one, other].map(({ node }) => ({ wallet, node })),
-    mend: `Replace ${who} in wallets.${wallet}.nodes.${backup.node}.backup.custodians. Then refresh the shares, back them up again, and delete the old backups, which the former custodians can still open.`,
+    mend: `Replace ${who} in wallets.${wallet}.nodes.${backup.node}.backup.custodians. Then refresh the shares, back them up again, and delete the old backups, which the former custodians can still decrypt.`,
   };
 }

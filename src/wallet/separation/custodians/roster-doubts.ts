@@ -12,7 +12,7 @@ export function findRosterDoubts(
   const known = new Set(custodians.map(formatSealName));
   for (const seal of new Set(wallets.flatMap(({ nodes }) => nodes.map((node) => findSeal(node, worlds))))) {
     if (known.has(seal)) continue;
-    const what = `it is not known who holds the shares of ${seal}`;
+    const what = `the custodians of ${seal}'s unseal or recovery key shares are unknown`;
     doubts.push({ code: 'custodians-unknown', cluster: seal, what, mend: 'Add its roster to quorate.yaml.' });
   }
   for (const { cluster, namespace, threshold, clusterId } of custodians) {
@@ -21,7 +21,7 @@ export function findRosterDoubts(
     const seal = namespace === '' ? world.export.seal : world.namespace(namespace)?.seal;
     const other = namespace === '' && clusterId !== undefined && clusterId !== world.export.clusterId;
     if (seal === undefined || seal === null || (seal.threshold === threshold && !other)) continue;
-    const what = `the roster of ${cluster}${namespace === '' ? '' : `/${namespace}`} does not match its seal`;
+    const what = `the roster of ${cluster}${namespace === '' ? '' : `/${namespace}`} does not match its seal configuration`;
     doubts.push({ code: 'custodians-mismatch', cluster, what, mend: 'Add the current roster to quorate.yaml.' });
   }
   return doubts;

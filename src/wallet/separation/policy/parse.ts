@@ -135,7 +135,7 @@ function oldWords(name: string, value: HclValue, line: number | undefined): read
 function texts(name: string, { value, line }: HclEntry): readonly string[] {
   const list = Array.isArray(value) ? (value as readonly HclValue[]) : [value];
   return list.map((one) => {
-    if (typeof one !== 'string') throw invalid(name, 'this must be a list of strings', line);
+    if (typeof one !== 'string') throw invalid(name, 'expected a list of strings', line);
     return one;
   });
 }

@@ -27,7 +27,7 @@ export function readDoubts(topology: Topology, worlds: ReadonlyMap<string, World
 
 function otherCluster({ export: { cluster, clusterId } }: World, pinned = clusterId): readonly Doubt[] {
   if (pinned === clusterId) return [];
-  const what = `the export of ${cluster} is of another cluster, with the id ${clusterId}`;
+  const what = `the export of ${cluster} comes from a different cluster, with the id ${clusterId}`;
   return [{ code: 'cluster-mismatch', cluster, what, mend: `Export the cluster with the id ${pinned}.` }];
 }
 
@@ -51,7 +51,7 @@ export function ageFindings(
     const what =
       age < 0
         ? `the export of ${cluster} is dated ${time}, which is in the future: a clock is wrong`
-        : `the export of ${cluster} is from ${time}, ${showDuration(age)} ago: what changed since is not in it`;
+        : `the export of ${cluster} is from ${time}, ${showDuration(age)} ago: later changes are not included`;
     return [
       { code: 'export-old', cluster, what, mend: `Export it again: quorate separation export --cluster ${cluster}` },
     ];
@@ -72,20 +72,20 @@ function trustDoubts(world: World, topology: Topology): readonly Doubt[] {
       isOfNode(world, topology, role),
   );
   const missing = [
-    ...(isOld(world.export) && byCertificate && hasAuthority ? ['whose certificates can be used to log in'] : []),
-    ...(isHidden ? ['whose tokens can be used to log in as a node'] : []),
+    ...(isOld(world.export) && byCertificate && hasAuthority ? ['which CAs the cert auth method trusts'] : []),
+    ...(isHidden ? ["which JWT issuers the nodes' auth methods trust"] : []),
   ];
   return missing.map((what) => ({
     code: 'export-partial',
     cluster,
-    what: `the export of ${cluster} does not say ${what}`,
+    what: `the export of ${cluster} does not record ${what}`,
     mend: 'Export it again, with the current policy from quorate separation export --print-policy.',
   }));
 }
 
 function partialDoubts(world: World, topology: Topology): readonly Doubt[] {
   const { cluster, scope, unread } = world.export;
-  const mend = 'Give the login that exports the policy from quorate separation export --print-policy.';
+  const mend = 'Export it again with a token that has the policy from quorate separation export --print-policy.';
   const whole: readonly Doubt[] =
     scope === ''
       ? []
@@ -103,14 +103,14 @@ function partialDoubts(world: World, topology: Topology): readonly Doubt[] {
     ...unread.map(({ namespace, path, why }): Doubt => ({
       code: 'export-partial',
       cluster,
-      what: `${namespace}${path} was not read: ${why}`,
+      what: `${namespace}${path} could not be read: ${why}`,
       mend,
     })),
     ...world.strange.map(({ key, why }): Doubt => ({
       code: 'policy-strange',
       cluster,
       what: `policy ${nameOf(key)} is not valid: ${why}`,
-      mend: 'Fix its text.',
+      mend: 'Correct the policy, and export again.',
     })),
   ];
 }
@@ -124,19 +124,19 @@ function storeDoubts(world: World, { name, cluster, namespace, mount }: Topology
         code: 'namespace-missing',
         cluster,
         what,
-        mend: 'Is its name in quorate.yaml right, and may the login that exports see it?',
+        mend: 'Check the namespace in quorate.yaml, and that the token used for the export can read it.',
       },
     ];
   }
   const found = place.mounts.find(({ path }) => path === `${mount}/`);
   if (found?.type === 'kv' && found.options['version'] === '2') return [];
-  const what = `${name} stores its share at ${namespace}${mount}/, which is not a KV store of version 2`;
+  const what = `${name} stores its share at ${namespace}${mount}/, which is not a KV version 2 mount`;
   return [
     {
       code: 'mount-missing',
       cluster,
       what,
-      mend: 'Is the mount in quorate.yaml right? quorate shares setup creates it.',
+      mend: 'Check the mount in quorate.yaml, or create it with quorate shares setup.',
     },
   ];
 }
@@ -154,7 +154,7 @@ export function authorityDoubts(all: readonly Reaching[], worlds: ReadonlyMap<st
             code: 'logins-uncertain',
             cluster,
             what: `${name} may accept certificates issued at ${path}${mount.path} on ${other}`,
-            mend: `Let ${name} trust only an authority that no other cluster of the wallet uses.`,
+            mend: `Configure ${name} to trust only a CA that no other cluster of the wallet uses.`,
           })),
       ),
     );

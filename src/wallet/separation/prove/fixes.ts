@@ -47,7 +47,7 @@ export function tryFixes(
       return { ...rest, mend: found.change.text };
     }
     const isKnown = results.length > 0 && results.every(({ then }) => then !== undefined);
-    const text = isKnown ? `no single change fixes it; start with this: ${breach.mend}` : `${breach.mend} (not tried)`;
+    const text = isKnown ? `no single change fixes it; start with this: ${breach.mend}` : `${breach.mend} (not tested)`;
     return { ...rest, mend: changes.length === 0 ? breach.mend : text };
   });
   if (onProbe !== undefined) {

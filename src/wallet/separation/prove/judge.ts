@@ -29,7 +29,7 @@ export function judge(wallet: TopologyWallet, people: People): Judgement {
   const harmers = people.reaching((parts) => reaches(wallet, parts, HARMS, needed));
   const read = readers.persons.map((person) => {
     const found = nearest(person, name, ['read']);
-    const what = `${person.name} can read ${found.length} shares of ${name}; ${threshold} make up the key`;
+    const what = `${person.name} can read ${found.length} shares of ${name}; ${threshold} reconstruct the key`;
     return {
       person,
       breach: { code: 'read-threshold', wallet: name, who: person.name, what, ...evidence(found) } as const,
@@ -112,7 +112,7 @@ function changesOf(found: readonly Found[]): readonly Change[] {
     const rule = steps.find((step) => step.rule !== undefined)?.rule;
     if (rule === undefined) return [];
     const inside = rule.namespace === '' ? '' : ` of ${rule.namespace}`;
-    const text = `remove \`${rule.written ?? rule.path}\` from policy ${rule.policy}${inside} on ${principal.cluster}, or the policy from ${principal.name}`;
+    const text = `remove \`${rule.written ?? rule.path}\` from policy ${rule.policy}${inside} on ${principal.cluster}, or remove the policy from ${principal.name}`;
     return [{ cluster: principal.cluster, rule: ruleKey(rule), text }];
   });
   return [...logins, ...rules];

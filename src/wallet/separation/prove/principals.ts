@@ -97,7 +97,7 @@ function tokens(world: World, byNodes: ReadonlyMap<string, Whom>): readonly Prin
       name: `${root ? 'root ' : ''}token ${accessor}${display}${more}`,
       credentials: [credential],
       whom: node ?? (owner === undefined ? whomOfToken(world, first?.accessor ?? '') : whomOfEntity(world, owner)),
-      fix: `revoke it: ${serverCli(world.export.flavour)} token revoke -accessor ${first?.accessor ?? 'ACCESSOR'}`,
+      fix: `revoke the token: ${serverCli(world.export.flavour)} token revoke -accessor ${first?.accessor ?? 'ACCESSOR'}`,
     };
   });
 }
@@ -144,7 +144,7 @@ function rolePrincipal(world: World, evaluator: Evaluator, role: PlacedRole, isN
     ...(isOpen ? { entry: 'logs in with only the role id, which is not secret' } : {}),
     ...(isOpen ? { narrow: `set bind_secret_id=true for ${where} ${name}` } : {}),
     ...(whom.names === undefined && !isOpen
-      ? { narrow: `bind ${where} ${name} to subjects, or its policies to named people` }
+      ? { narrow: `bind ${where} ${name} to specific subjects, or grant its policies to named people instead` }
       : {}),
   };
 }
@@ -172,7 +172,7 @@ function groups(world: World): readonly Principal[] {
         name: `${namespace}group ${group.name} (external)`,
         credentials: [{ namespace, token: keysOf(namespace, ['default']), identity, group: group.id }],
         whom: whomOfGroup(world, group.alias.mountAccessor),
-        narrow: `give the policies of group ${group.name} to named people`,
+        narrow: `grant the policies of group ${group.name} to named people instead`,
       },
     ];
   });

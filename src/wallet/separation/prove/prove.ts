@@ -30,7 +30,7 @@ export interface ProveOptions {
 export function prove(topology: Topology, exports: readonly SeparationExport[], options: ProveOptions = {}): Proof {
   if (topology.wallets.length === 0) {
     throw new QuorateError('usage', 'quorate.yaml has no wallet to check', {
-      hint: 'Describe wallets and their nodes in quorate.yaml.',
+      hint: 'Define the wallets and their nodes in quorate.yaml.',
     });
   }
   const { after } = options;
@@ -92,7 +92,7 @@ export function prove(topology: Topology, exports: readonly SeparationExport[], 
     if (threshold < nodes.length) continue;
     notes.push({
       code: 'no-spare',
-      what: `${name} needs all of its nodes: anybody who destroys one share can stop it`,
+      what: `${name} has no spare node: destroying one share can stop it from signing`,
     });
   }
   return {
@@ -125,7 +125,7 @@ function byNameAlone(
   if (new Set(readers.flatMap(({ nodes }) => nodes)).size < threshold) return [];
   const names = readers.slice(0, MOST_NAMES).map(({ who }) => who);
   const more = readers.length > MOST_NAMES ? ` and ${readers.length - MOST_NAMES} more` : '';
-  const what = `${names.join(', ')}${more} are taken for different people, because of their names. Add to people in quorate.yaml who has several`;
+  const what = `${names.join(', ')}${more} are assumed to be different people, because their names differ. If one person has several names, list them under people in quorate.yaml`;
   return [{ code: 'names-differ', what }];
 }
 
@@ -134,15 +134,15 @@ const MOST_NAMES = 20;
 const TOO_MANY: Doubt = {
   code: 'logins-uncertain',
   cluster: '',
-  what: 'too many logins could belong to the same person to check all combinations',
-  mend: 'Bind roles to subjects, so that it is clear who can log in.',
+  what: 'cannot check all combinations: too many roles and users could belong to the same person',
+  mend: 'Bind roles to specific subjects, so that it is clear who can log in.',
 };
 
 function worldsOf(exports: readonly SeparationExport[], after?: Change): ReadonlyMap<string, World> {
   const worlds = new Map<string, World>();
   for (const one of exports) {
     if (worlds.has(one.cluster)) {
-      throw new QuorateError('usage', `there are two exports of ${one.cluster}`, { hint: 'Give only the latest one.' });
+      throw new QuorateError('usage', `there are two exports of ${one.cluster}`, { hint: 'Specify only the latest export of each cluster.' });
     }
     worlds.set(one.cluster, new World(one, after?.cluster === one.cluster ? after.rule : undefined));
   }
@@ -167,7 +167,7 @@ function sharedClusters({ wallets }: Topology, worlds: ReadonlyMap<string, World
       const [first] = shared;
       if (first === undefined || shared.length < 2) return [];
       const names = shared.map(({ name }) => name).join(' and ');
-      const what = `${names} of ${wallet} store their shares on the same cluster, whose root can read them all`;
+      const what = `${names} of ${wallet} store their shares on the same cluster, where a root token can read them all`;
       if (acceptSharedRoot) {
         notes.push({ code: 'shared-root-accepted', cluster: first.cluster, what });
         return [];

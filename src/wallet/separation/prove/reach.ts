@@ -98,7 +98,7 @@ export class Reach {
     for (const meet of this.#pending.values()) meet(open);
     this.#removals.add(open);
     for (const key of [...credential.token, ...credential.identity]) {
-      if (nameOf(key) === 'root') this.#becomeAdmin(namespaceOf(key), [...trail, { text: 'is root' }]);
+      if (nameOf(key) === 'root') this.#becomeAdmin(namespaceOf(key), [...trail, { text: 'has the root policy' }]);
     }
     for (const finding of this.#evaluator.findings(credential)) {
       if (this.#complete) return;
@@ -120,7 +120,7 @@ export class Reach {
         this.#becomeAdmin(effect.namespace, step(`writes ${path}`));
         break;
       case 'policies':
-        this.#takePolicies(effect.namespace, step(`gives itself policies with ${shownPath(path)}`));
+        this.#takePolicies(effect.namespace, step(`grants itself policies with ${shownPath(path)}`));
         break;
       case 'writes':
         this.#write(policyKey(effect.namespace, effect.name), step(`writes ${shownPath(path)}`));
@@ -140,10 +140,10 @@ export class Reach {
         break;
       case 'entities':
       case 'groups':
-        this.#takeIdentity(effect, step(`becomes somebody else with ${shownPath(path)}`));
+        this.#takeIdentity(effect, step(`assumes another identity with ${shownPath(path)}`));
         break;
       case 'renames':
-        this.#push({ ...credential, isFree: true }, step(`chooses its own name with ${shownPath(path)}`));
+        this.#push({ ...credential, isFree: true }, step(`changes its entity's name or metadata with ${shownPath(path)}`));
         break;
       case 'children':
         this.#makeChildren(effect, finding, credential, step(`creates a token with ${path}`));
@@ -199,7 +199,7 @@ export class Reach {
     this.#policies.add(namespace);
     for (const key of this.#evaluator.mattering(namespace)) {
       const credential = this.#evaluator.alone(key);
-      this.#push(credential, [...trail, { text: `takes policy ${nameOf(key)}` }]);
+      this.#push(credential, [...trail, { text: `obtains policy ${nameOf(key)}` }]);
       for (const one of this.#evaluator.forEach(key)) this.#push(one, trail);
     }
     this.#attach(namespace, () => true, trail);

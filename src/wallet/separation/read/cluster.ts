@@ -90,7 +90,7 @@ export async function readCluster(session: Session, options: ReadOptions): Promi
 function clusterId({ peer }: Session, { clusterId: id }: SealStatus): string {
   if (id !== undefined) return id;
   throw new QuorateError('server-response', `${peer.name} does not report its cluster id`, {
-    hint: 'It does so while it is unsealed.',
+    hint: 'Unseal the server: it reports its cluster id only while unsealed.',
   });
 }
 
@@ -263,7 +263,7 @@ const RULES: readonly (readonly [path: string, capabilities: readonly string[], 
   ['sys/policies/acl/*', ['read']],
   ['sys/mounts', ['read'], 'Mounts. Their options contain no secrets.'],
   ['sys/auth', ['read']],
-  ['auth/+/config', ['read'], 'Trusted issuers of tokens. Servers do not return the secrets in it.'],
+  ['auth/+/config', ['read'], 'Trusted JWT issuers. Servers do not return the secrets in this configuration.'],
   ['auth/token/roles', ['list'], 'Roles, users and groups of all auth methods.'],
   ['auth/+/role/', ['list']],
   ['auth/+/role/+', ['read']],
@@ -292,7 +292,7 @@ const RULES: readonly (readonly [path: string, capabilities: readonly string[], 
 ];
 
 const ROOT_RULES: typeof RULES = [
-  ['auth/token/lookup-self', ['read'], 'To look up and revoke the login itself.'],
+  ['auth/token/lookup-self', ['read'], 'To look up and revoke the token itself.'],
   ['auth/token/revoke-self', ['create', 'update']],
   ['sys/audit', ['read', 'sudo'], 'Audit devices, and server settings that allow other access.'],
   ['sys/config/state/sanitized', ['read']],
@@ -313,8 +313,8 @@ export function exportPolicy(namespaces: readonly string[]): string {
       ]),
     ].join('\n');
   return [
-    '# For the login that runs `quorate separation export`. It can read permissions, but no secrets.',
-    block('The root.', '', [...RULES, ...ROOT_RULES]),
+    '# For the token that runs `quorate separation export`. It can read permissions, but no secrets.',
+    block('The root namespace.', '', [...RULES, ...ROOT_RULES]),
     ...namespaces.map((path) => block(`The namespace ${path}.`, `${path}/`, RULES)),
     '',
   ].join('\n\n');

@@ -178,7 +178,7 @@ describe('node boot under systemd', () => {
     const PATH = `${tools}:${process.env['PATH'] ?? ''}`;
     const args = [...options(), '--ready', '--exec', '--', '/bin/cat', join(folder, 'notified')];
     const ended = await start(args, { PATH, NOTIFY_SOCKET: '/run/systemd/notify' }).ended;
-    expect(ended.stdout, ended.stderr).toBe('--ready --status=the shares are handed over to /run/systemd/notify\n');
+    expect(ended.stdout, ended.stderr).toBe('--ready --status=key shares loaded to /run/systemd/notify\n');
     await writeFile(notify, '#!/bin/sh\nexit 1\n', { mode: 0o755 });
     expect(errorCode(await start(args, { PATH, NOTIFY_SOCKET: '/run/systemd/notify' }).ended)).toBe('program-failed');
     expect((await start(args, { PATH }).ended).status).toBe(0);

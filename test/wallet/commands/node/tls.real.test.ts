@@ -221,7 +221,7 @@ describe('node tls --check', () => {
   it('finds what is missing, of another node, or without limits', async () => {
     const cases: readonly (readonly [Map<Name, string>, RegExp])[] = [
       [new Map([...roots].slice(0, 2)), /^WRONG +east +has no tls-root/m],
-      [new Map([...roots, ['south', roots.get('north') ?? '']]), /^WRONG +south .*not signed by its signing key/m],
+      [new Map([...roots, ['south', roots.get('north') ?? '']]), /^WRONG +south .*not signed with the node's signing key/m],
     ];
     try {
       for (const [pinned, expected] of cases) {
@@ -238,7 +238,7 @@ describe('node tls --check', () => {
   it('finds files that nobody wrote, renewed, or that are of another node', async () => {
     const north = (output: string): Promise<Ended> => check(...on('north'), '--output', output);
     expect((await north('nowhere')).status).toBe(5);
-    expect((await north('south-tls')).stdout).toMatch(/^WRONG .*not of this node/m);
+    expect((await north('south-tls')).stdout).toMatch(/^WRONG .*does not belong to this node/m);
   });
 });
 
@@ -290,5 +290,5 @@ it('a certificate is valid for a day, and its key is readable by its owner only'
   expect(validToDate.getTime() - validFromDate.getTime()).toBeLessThanOrEqual(25 * 60 * 60 * 1000);
   expect((await stat(file)).mode & 0o777).toBe(0o600);
   const onDisk = isTmpfs(folder) === false;
-  expect((await renew('north')).stderr.includes('which may keep the key')).toBe(onDisk);
+  expect((await renew('north')).stderr.includes('where the private key may persist')).toBe(onDisk);
 });

@@ -39,7 +39,7 @@ async function proveWith(south: readonly object[], ...options: readonly string[]
 it('lists the backup custodians of quorate.yaml', async () => {
   const text = await proveWith([custodian('Dee', 'd'), custodian('Eve', 'e')]);
   expect(text).toContain('south  2 of 2 backup custodians can read its share: Dee, Eve');
-  expect(text).toContain('fewest people who can together make up the key');
+  expect(text).toContain('fewest people who can together reconstruct the key');
   expect(text).not.toContain('custodians-overlap');
 });
 

@@ -46,7 +46,7 @@ it('tells who reaches what, by which steps, and what ends it', () => {
   });
   expect(new Set(elements(html))).toContain('ol');
   expect(html).toContain('Not separated');
-  expect(html).toMatch(/<td data-name="Who">userpass alice<\/td>[\s\S]*too much/);
+  expect(html).toMatch(/<td data-name="Who">userpass alice<\/td>[\s\S]*<span class="bad">breach</);
   expect(html).toMatch(/<li>\s*writes sys\/policies\/acl\/[\s\S]*allowed by policy platform, line 1/);
   expect(html).toContain('Fix:');
   expect(html).toMatch(/userpass bob[\s\S]*no breach/);
@@ -64,7 +64,7 @@ it('tells once what one change ends, and of whom it is true', () => {
 it('shows the backup custodians and the smallest set of people', () => {
   const html = page((eu) => void eu.person('kim', ['reader']));
   expect(html).toMatch(/2 of 2 backup custodians[\s\S]*Ann eu, Bob eu/);
-  expect(html).toMatch(/make up the key: 3<[\s\S]*userpass kim: login to n0[\s\S]*Ann us: backup custodian of n1/);
+  expect(html).toMatch(/reconstruct the key: 3<[\s\S]*userpass kim: read access to n0[\s\S]*Ann us: backup custodian of n1/);
 });
 
 it('shows names as text, runs nothing and loads nothing', () => {
@@ -79,10 +79,10 @@ it('shows names as text, runs nothing and loads nothing', () => {
 });
 
 it('says that all is well only where it is, and what is not known', () => {
-  expect(page(() => undefined)).toContain('Separated: nobody can reach too many shares');
+  expect(page(() => undefined)).toContain('Separated: no identity can access too many shares');
   const doubtful = page((eu) => {
     eu.export.unread.push({ namespace: '', path: 'auth/github', why: 'denied' });
   });
   expect(doubtful).toContain('Not proved');
-  expect(doubtful).toContain('auth/github was not read');
+  expect(doubtful).toContain('auth/github could not be read');
 });

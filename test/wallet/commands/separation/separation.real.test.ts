@@ -211,7 +211,7 @@ describe('a proof', () => {
     expect(value.secondEngine).toMatchObject({ agreed: true });
     const [breach] = value.breaches.filter(({ who }) => /dave|dsmith/.test(who));
     expect(breach?.ways.map(({ node }) => node)).toEqual(['north', 'south']);
-    expect(breach?.ways[1]?.steps[0]?.text).toMatch(/^chooses its own name with identity/);
+    expect(breach?.ways[1]?.steps[0]?.text).toMatch(/^changes its entity's name or metadata with identity/);
 
     const dave = await logIn('south', 'dave');
     expect((await ask('south', 'GET', ENTRY, undefined, dave)).status).toBe(403);

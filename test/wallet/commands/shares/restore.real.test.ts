@@ -243,7 +243,7 @@ describe('shares restore at a terminal', () => {
       terminal.enter(text);
     };
     await answer('Anna', cora);
-    await terminal.waitFor('is the piece of Cora');
+    await terminal.waitFor("is Cora's backup piece");
     await answer('Anna', anna?.toUpperCase());
     await terminal.waitFor('accepted from Anna');
     await answer('Bert');

@@ -39,7 +39,7 @@ describe('with the logins and policies that setup makes', () => {
     const verified = await verify();
     expect(verified.status, verified.stdout).toBe(0);
     expect(texts(verified.value).filter((text) => text.startsWith('open'))).toEqual([
-      expect.stringContaining('quorate does not know cggmp21'),
+      expect.stringContaining('quorate cannot verify cggmp21'),
       expect.stringContaining('open north its encrypted shares were not checked'),
       expect.stringContaining('open south its encrypted shares were not checked'),
     ]);
@@ -48,7 +48,7 @@ describe('with the logins and policies that setup makes', () => {
     expect(people.stdout).toContain('all nodes agree');
     await rm(join(shared().folder, 'south.token'));
     const { stdout } = await shared().run(['shares', 'list']);
-    expect(stdout).toMatch(/not read: south\ntreasury: south was not read: .*south\.token does not exist/);
+    expect(stdout).toMatch(/not read: south\ntreasury: cannot read south's store: .*south\.token does not exist/);
   });
 
   it('the encrypted shares are looked at by who may read them', async () => {
@@ -58,7 +58,7 @@ describe('with the logins and policies that setup makes', () => {
     }
     const verified = await verify();
     expect(verified.status).toBe(0);
-    expect(texts(verified.value)).toContainEqual('good south its encrypted share is stored as staged');
+    expect(texts(verified.value)).toContainEqual('good south its encrypted share matches the share that it staged');
     const path = 'mpc/data/treasury/envelopes';
     const kept = await shared().asRoot('south', 'GET', path);
     const put = (data: unknown, cas: number) =>

@@ -21,7 +21,7 @@ it('advises to revoke an old token, where no login gives as much any more', () =
     advised((eu, us) => {
       token(eu, us);
     }),
-  ).toEqual([expect.stringContaining('on us, revoke it: bao token revoke')]);
+  ).toEqual([expect.stringContaining('on us, revoke the token: bao token revoke')]);
   expect(
     advised((eu, us) => {
       token(eu, us, 'reader');
