@@ -49,7 +49,7 @@ describe('the JSON Schemas', () => {
   });
 
   it.each([
-    ['quorate', 'cluster: {}', 'additional properties'],
+    ['quorate', '{ clusters: {}, polcy: {} }', 'additional properties'],
     ['quorate', 'clusters: { prod: { peers: [{ name: a, adress: x }] } }', "required property 'address'"],
     ['ceremony', 'ceremony: unsael', 'allowed values'],
     ['ceremony', `${readTracked('ceremonies/init.yaml')}\nsharez: 3`, 'additional properties'],
