@@ -28,16 +28,16 @@ export async function askPeer(peer: Peer, session: Session, clusterId: string, s
   const no = (why: string, wrongName = false): Answer => ({ usable: false, why, wrongName });
   try {
     const seal = await peer.sealStatus({ signal });
-    if (!seal.initialised) return no('the server there has not joined a cluster yet');
+    if (!seal.initialised) return no('the server at this address has not joined a cluster yet');
     const certificate = defined({ certificate: peer.certificate });
     if (seal.sealed) return { usable: true, sealed: true, leads: false, ...certificate };
-    if (seal.clusterId !== clusterId) return no('the server there belongs to another cluster');
+    if (seal.clusterId !== clusterId) return no('the server at this address belongs to another cluster');
     const leads = new Set<boolean>();
     for (let index = 0; index < TRIES; index += 1) {
       peer.reconnect();
       leads.add((await peer.leader({ signal })).isSelf);
     }
-    if (leads.size > 1) return no('several servers answer there: it is the address of a load balancer');
+    if (leads.size > 1) return no('several servers respond at this address, so it is a load balancer');
     const clusterAddress = await ownAddress(peer, session, signal);
     return {
       usable: true,

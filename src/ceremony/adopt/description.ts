@@ -17,7 +17,7 @@ export interface Description {
   readonly auth?: AuthSettings;
 }
 
-const ABOUT = `The clusters that quorate works on. Nothing here is secret: keep it with your configuration.
+const ABOUT = `The clusters that quorate manages. This file has no secrets: keep it with your configuration.
 quorate status      shows every peer`;
 
 /**

@@ -107,7 +107,7 @@ function matchByCertificate(
       settled.set(first[0], { name: first[0].name, ...one.place });
     } else {
       const names = same.map(([{ name }]) => name).join(' or ');
-      throw new QuorateError('preflight-failed', `${one.place.address} may be ${names}: it does not say which`, {
+      throw new QuorateError('preflight-failed', `cannot identify the peer at ${one.place.address}: it may be ${names}`, {
         hint: 'Give the addresses of all peers, each with --address.',
       });
     }
@@ -139,9 +139,9 @@ function byElimination(open: readonly Node[], unclear: readonly Usable[], settle
 }
 
 function reason(nodes: readonly Node[], node: Node, asked: Asked | undefined): string {
-  if (node.address === undefined) return 'it is sealed or down, and tells no address for clients';
-  if (!isOwn(nodes, node)) return `it advertises ${node.address}, as others do`;
-  return asked?.usable === false ? `${node.address}: ${asked.why}` : `${node.address} was not asked`;
+  if (node.address === undefined) return 'it is sealed or down, and advertises no API address';
+  if (!isOwn(nodes, node)) return `it advertises ${node.address}, which other peers also advertise`;
+  return asked?.usable === false ? `${node.address}: ${asked.why}` : `${node.address} was not contacted`;
 }
 
 /**

@@ -28,11 +28,11 @@ export async function ceremonyNeeds(): Promise<Needs> {
   const { 'first-writes': writes, 'ceremony-login': login } = (await loadScript(text, file)).script as InitScript;
   const [policy] = login?.policies ?? [];
   if (login?.method !== 'approle' || policy === undefined) {
-    throw new QuorateError('bug', 'the script for an init has no AppRole for ceremonies');
+    throw new QuorateError('bug', 'the init script template has no AppRole for ceremonies');
   }
   const find = (path: string): Write => {
     const found = writes.find((one) => one.path === path);
-    if (found === undefined) throw new QuorateError('bug', `the script for an init does not write ${path}`);
+    if (found === undefined) throw new QuorateError('bug', `the init script template does not write ${path}`);
     return found;
   };
   const role = { mount: login.mount, path: `auth/${login.mount}/role/${login.role}` };

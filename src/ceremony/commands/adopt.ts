@@ -32,28 +32,28 @@ export const command = defineCommand({
     'address': {
       value: 'URL',
       repeat: true,
-      description: 'one of its servers, or each of them (default: quorate.yaml, else VAULT_ADDR or BAO_ADDR)',
+      description: 'a server address; repeat for each peer (default: quorate.yaml, else VAULT_ADDR or BAO_ADDR)',
     },
-    'cluster': { value: 'NAME', description: 'what quorate.yaml calls it, or is to call it' },
-    'ca': { ...clusterOptions.ca, description: "the servers' CA, a PEM file or a folder of them" },
+    'cluster': { value: 'NAME', description: "the cluster's existing or new name in quorate.yaml" },
+    'ca': { ...clusterOptions.ca, description: "the servers' CA certificate: a PEM file or a folder of PEM files" },
     'pin': clusterOptions.pin,
     ...kubernetesOptions,
     ...loginOption,
-    'own-login': { description: 'make no login for ceremonies: who runs one uses their own, with the policy ceremony' },
+    'own-login': { description: 'create no AppRole for ceremonies: operators use their own token, with the "ceremony" policy' },
     'audit-file': {
       value: 'PATH',
-      description: "the servers' audit log, if they have none; without it, --yes creates no audit device",
+      description: "path for a file audit device, if there is none; without it, --yes enables no audit device",
     },
     ...remoteCustodiansOption,
-    'check': { description: 'only look: exit 5 when something is missing' },
-    'yes': { description: 'write and change without asking' },
+    'check': { description: 'change nothing; exit 5 if anything is missing' },
+    'yes': { description: 'apply the changes without confirmation' },
   },
   examples: [
-    { command: 'quorate adopt', text: 'the cluster that vault and bao speak to; shows every change, and asks' },
-    { command: 'quorate adopt --address https://vault-1.example:8200 --ca ca.pem', text: 'another one' },
-    { command: 'quorate adopt --kube-namespace vault --ca ca.pem', text: 'one that a Helm chart installed' },
-    { command: 'quorate adopt --remote-custodians yes', text: 'adds tickets for remote custodians, also later' },
-    { command: 'quorate adopt --check', text: 'for a nightly job: exit 5 when something is missing' },
+    { command: 'quorate adopt', text: 'the cluster at VAULT_ADDR or BAO_ADDR; asks before making changes' },
+    { command: 'quorate adopt --address https://vault-1.example:8200 --ca ca.pem', text: 'the cluster at this address' },
+    { command: 'quorate adopt --kube-namespace vault --ca ca.pem', text: 'a cluster installed by a Helm chart' },
+    { command: 'quorate adopt --remote-custodians yes', text: 'enables tickets for remote custodians, at any time' },
+    { command: 'quorate adopt --check', text: 'for a nightly job: exit 5 if anything is missing' },
   ],
   async run(context, values) {
     const { output } = context;
@@ -65,12 +65,12 @@ export const command = defineCommand({
     const { kubernetes } = described;
     const location =
       kubernetes === undefined
-        ? `behind ${described.peers.map(({ address }) => address).join(', ')}`
+        ? `at ${described.peers.map(({ address }) => address).join(', ')}`
         : `in the namespace ${kubernetes.namespace} of the context ${kubernetes.context}`;
     output.say(
       existing === undefined
-        ? `Looking at the cluster ${location}`
-        : `Looking at ${subject.name ?? ''}, as ${shownPath(context.cwd, configFile)} describes it`,
+        ? `Inspecting the cluster ${location}`
+        : `Inspecting ${subject.name ?? ''}, as configured in ${shownPath(context.cwd, configFile)}`,
     );
     if (kubernetes?.['accept-plaintext'] === true) output.warn(PLAINTEXT_NOTICE);
     const administrator = await logInAsAdministrator(context, subject, values);
@@ -141,8 +141,8 @@ export const command = defineCommand({
       const missing: Finding[] = lost.map(({ node, why }) =>
         failed(
           'peers',
-          `nobody knows the address of ${node.name}: ${why}`,
-          'Run quorate adopt again once it is unsealed, or give its address by --address.',
+          `the address of ${node.name} is unknown: ${why}`,
+          'Run quorate adopt again once the peer is unsealed, or give its address with --address.',
         ),
       );
       const ready = !check || (file === 'same' && !makesLogin);
@@ -182,9 +182,9 @@ export const command = defineCommand({
 
 async function chooseName({ prompts }: Context, likely: string, silent: boolean): Promise<string> {
   if (silent || !prompts.interactive) return likely;
-  return prompts.text('What shall the cluster be called, in commands and records?', {
+  return prompts.text('Name of the cluster in commands and records', {
     initial: likely,
-    check: (text) => NAME.test(text) || 'Letters, digits, dots and dashes',
+    check: (text) => NAME.test(text) || 'Use letters, digits, dots and dashes',
   });
 }
 
@@ -223,8 +223,8 @@ function showChanges(
     if (differing.length > 0 || secretId !== undefined) output.say();
     for (const line of differing.flatMap((one) => changeLines(context, one))) output.say(line);
     if (secretId !== undefined) {
-      output.say(output.paint.strong(`${shownPath(cwd, secretId.path)} (${secretId.state}, readable by you alone)`));
-      output.say('  the secret id of that login, which quorate.yaml names; commit it nowhere');
+      output.say(output.paint.strong(`${shownPath(cwd, secretId.path)} (${secretId.state}, readable only by you)`));
+      output.say('  the AppRole secret ID that quorate.yaml refers to; do not commit it');
     }
   }
   return differing.length + (secretId === undefined ? 0 : 1);
@@ -257,7 +257,7 @@ async function offerDrill(context: Context, cluster: ConnectedCluster, silent: b
   const { roster } = await loadRosters(context, cluster.name);
   if (roster?.shares.some(({ status }) => status === 'claimed') !== true) return;
   output.say();
-  if (!(await prompts.confirm('Hold a drill now, with the custodians who are here?'))) return;
+  if (!(await prompts.confirm('Run a drill now, with the custodians who are present?'))) return;
   const flags = (name: string): Readonly<Record<string, unknown>> => ({ title: `Share drill of ${name}` });
   await conductShort(context, 'drill', { cluster: cluster.name }, { flags });
 }

@@ -24,12 +24,12 @@ export async function quorateBuild(): Promise<CeremonySetting['quorate']> {
 }
 
 export const acceptOptions = {
-  'accept': { value: 'CODE', repeat: true, description: 'go on although this check fails; needs --reason' },
-  'reason': { value: 'TEXT', description: 'why, for the record' },
+  'accept': { value: 'CODE', repeat: true, description: 'continue even if this check fails; requires --reason' },
+  'reason': { value: 'TEXT', description: 'the reason for --accept, saved in the record' },
   'longest-wait': {
     value: 'MINUTES',
     description:
-      'give up, and cancel what is under way, when nobody answers for so long (default: as quorate.yaml says)',
+      'stop, and cancel the operation in progress, after this long without input (default: from quorate.yaml)',
   },
 } as const;
 
@@ -38,7 +38,7 @@ export const remoteOption = {
   remote: {
     value: 'DIR',
     formerly: 'apart',
-    description: 'custodians take part from their own machines: invitations go to this folder, receipts come from it',
+    description: 'for custodians on their own machines: the folder for invitations and receipts',
   },
 } as const;
 
@@ -49,7 +49,7 @@ export function acceptedFindings(values: {
 }): ReadonlyMap<string, string> {
   const { accept = [], reason } = values;
   if (accept.length > 0 && (reason ?? '').trim() === '') {
-    throw new QuorateError('usage', '--accept needs --reason: the record says why a failing check was accepted');
+    throw new QuorateError('usage', '--accept needs --reason, which the record keeps as the reason for accepting a failed check');
   }
   return new Map(accept.map((code) => [code, reason ?? '']));
 }
@@ -64,7 +64,7 @@ export async function personOf(context: Context, flag: string, { keyless = false
   if (keyless && !flag.includes('=')) return { name: flag };
   const [, name, file] = /^([^=]+)=(.+)$/.exec(flag) ?? [];
   if (name === undefined || file === undefined) {
-    throw new QuorateError('usage', 'a person is given as NAME=KEYFILE, such as "Alice Example=keys/alice.asc"');
+    throw new QuorateError('usage', 'specify each person as NAME=KEYFILE, such as "Alice Example=keys/alice.asc"');
   }
   const path = resolve(context.cwd, file);
   const openpgp = await context.openpgp();

@@ -9,17 +9,17 @@ import { defineCommand, type OptionValues } from '../../cli/command.ts';
 import { askRemoteCustodians, remoteCustodiansOption } from './remote-custodians-option.ts';
 
 const options = {
-  'cluster': { value: 'NAME', description: 'which cluster of quorate.yaml' },
+  'cluster': { value: 'NAME', description: 'the cluster in quorate.yaml' },
   ...namespaceOption,
   'custodian': {
     value: 'NAME=KEYFILE',
     repeat: true,
-    description: 'who gets a share, with their OpenPGP public key; once for each',
+    description: 'a custodian and their OpenPGP public key; repeat for each share',
   },
-  'threshold': { value: 'N', description: 'how many custodians together unseal' },
-  'administrator': { value: 'NAME=KEYFILE', description: 'who the root token is encrypted to' },
-  'records': { value: 'DIR', description: 'where the record goes (default: as quorate.yaml says, else ./records)' },
-  'insecure-plain-shares': { description: 'for a lab: no keys, shares and root token in clear in files' },
+  'threshold': { value: 'N', description: 'the number of unseal key shares required to unseal' },
+  'administrator': { value: 'NAME=KEYFILE', description: 'the administrator, and the OpenPGP key for the root token' },
+  'records': { value: 'DIR', description: 'the records folder (default: from quorate.yaml, else ./records)' },
+  'insecure-plain-shares': { description: 'for testing only: write the shares and root token to plaintext files' },
   ...remoteCustodiansOption,
   ...acceptOptions,
   ...remoteOption,
@@ -30,7 +30,7 @@ type Values = OptionValues<typeof options>;
 /** `quorate init`: the init ceremony from a script, or from flags that make one. */
 export const command = defineCommand({
   arguments: [
-    { name: 'SCRIPT', optional: true, description: 'a reviewed init script; without one the flags below make it' },
+    { name: 'SCRIPT', optional: true, description: 'a reviewed init script (default: generated from the options)' },
   ],
   options,
   examples: [
@@ -41,16 +41,16 @@ export const command = defineCommand({
     {
       command:
         'quorate init --threshold 2 --administrator Erin=erin.asc \\\n      --custodian Alice=alice.asc --custodian Bo=bo.asc --custodian Chris=chris.asc',
-      text: 'the same from flags; the script that they make is kept in the record',
+      text: 'from options; the generated script is saved in the record',
     },
     {
       command:
         'quorate init --namespace team/a --threshold 2 \\\n      --custodian Alice=alice.asc --custodian Bo=bo.asc',
-      text: 'a namespace with a seal of its own, by a login in its parent',
+      text: 'a sealable namespace; needs a token for its parent',
     },
     {
       command: 'quorate init --insecure-plain-shares --threshold 2 --custodian A --custodian B --custodian C',
-      text: 'a lab',
+      text: 'for a test cluster',
     },
   ],
   async run(context, values, [file]) {
@@ -94,8 +94,8 @@ async function scriptOfFlags(context: Context, flags: Values, namespace: string 
   if (custodians.length === 0 || threshold === undefined || (administrator === undefined && !rootless)) {
     throw new QuorateError(
       'usage',
-      'without a script, init needs --custodian (once for each), --threshold and --administrator',
-      { hint: '`quorate ceremony new init` writes a script to edit and review, which is the better way.' },
+      'without a script, init needs --custodian (one per share), --threshold and --administrator',
+      { hint: 'Recommended: run `quorate ceremony new init` to create a script, then edit and review it.' },
     );
   }
   const [{ renderYaml, parseDocument }, { readTemplate }, { chooseCluster }] = await Promise.all([

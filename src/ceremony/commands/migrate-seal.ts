@@ -6,25 +6,25 @@ import { conductShort, quorumOptions } from './short-ceremony.ts';
 
 /** `quorate migrate-seal`: another seal, peer by peer. */
 export const command = defineCommand({
-  arguments: [{ name: 'SCRIPT', optional: true, description: 'a reviewed script; without one, --from and --to' }],
+  arguments: [{ name: 'SCRIPT', optional: true, description: 'a reviewed script; otherwise use --from and --to' }],
   options: {
-    'from': { value: 'TYPE', description: 'the seal of now, as quorate status tells it, such as shamir' },
-    'to': { value: 'TYPE', description: 'the new seal, as its stanza is called, such as quorate-kms' },
-    'stanza': { value: 'FILE', description: 'the new seal stanza, to be printed when it is wanted; no secrets in it' },
-    'old-stanza': { value: 'FILE', description: 'the present seal stanza, likewise' },
+    'from': { value: 'TYPE', description: 'the current seal type, as shown by quorate status, such as shamir' },
+    'to': { value: 'TYPE', description: 'the new seal type, as named in its stanza, such as quorate-kms' },
+    'stanza': { value: 'FILE', description: 'the new seal stanza, printed for the operator; must contain no secrets' },
+    'old-stanza': { value: 'FILE', description: 'the current seal stanza; must contain no secrets' },
     ...quorumOptions,
   },
   examples: [
     { command: 'quorate migrate-seal ceremonies/migrate-seal.yaml', text: 'from a reviewed script' },
-    { command: 'quorate migrate-seal --from shamir --to quorate-kms --stanza seal.hcl', text: 'from shares to an HSM' },
-    { command: 'quorate migrate-seal --from quorate-kms --to shamir', text: 'and back' },
+    { command: 'quorate migrate-seal --from shamir --to quorate-kms --stanza seal.hcl', text: 'from a Shamir seal to auto-unseal with an HSM' },
+    { command: 'quorate migrate-seal --from quorate-kms --to shamir', text: 'back to a Shamir seal' },
   ],
   async run(context, values, [file]) {
     const { from, to } = values;
     const flags = [from, to, values.stanza, values['old-stanza']].some((one) => one !== undefined);
     if (file === undefined ? from === undefined || to === undefined : flags) {
-      throw new QuorateError('usage', 'migrate-seal needs a script, or --from and --to, and not both', {
-        hint: '`quorate ceremony new migrate-seal` writes a script to edit and review, which is the better way.',
+      throw new QuorateError('usage', 'migrate-seal needs either a script, or --from and --to', {
+        hint: 'Recommended: run `quorate ceremony new migrate-seal` to create a script, then edit and review it.',
       });
     }
     const text = async (name: 'stanza' | 'old-stanza'): Promise<Readonly<Record<string, string>>> => {
@@ -34,7 +34,7 @@ export const command = defineCommand({
     const stanzas = { ...(await text('stanza')), ...(await text('old-stanza')) };
     return conductShort(context, 'migrate-seal', values, {
       file,
-      flags: (cluster) => ({ title: `Another seal for ${cluster}`, from, to, ...stanzas }),
+      flags: (cluster) => ({ title: `Seal migration of ${cluster}`, from, to, ...stanzas }),
     });
   },
 });

@@ -6,27 +6,27 @@ import { conductShort, wholeClusterOptions } from './short-ceremony.ts';
 
 /** `quorate recover`: restores a sealed cluster from a snapshot after a failed rotation. */
 export const command = defineCommand({
-  arguments: [{ name: 'SCRIPT', optional: true, description: 'a reviewed recover script; without one, --record' }],
+  arguments: [{ name: 'SCRIPT', optional: true, description: 'a reviewed recover script; otherwise use --record' }],
   options: {
     record: { value: 'FOLDER', description: 'the ceremony folder of the failed rotation' },
-    snapshot: { value: 'FILE', description: 'where its snapshot is now, when it was moved' },
-    roster: { value: 'FILE', description: 'the roster of the old shares (default: as quorate.yaml says)' },
+    snapshot: { value: 'FILE', description: "the rotation's snapshot, if it was moved" },
+    roster: { value: 'FILE', description: 'the roster of the old shares (default: from quorate.yaml)' },
     on: { value: 'PEER', description: 'the peer that starts with an empty data folder (default: the first)' },
     ...wholeClusterOptions,
   },
   examples: [
     {
       command: 'quorate recover --record records/2027-03-01-rotate-root-key-1a2b3c4d',
-      text: 'when no peer is unsealed and neither the old nor the new shares open one',
+      text: 'when all peers are sealed and neither the old nor the new shares unseal them',
     },
-    { command: 'quorate ceremony new recover', text: 'a script to review first, which is the better way' },
+    { command: 'quorate ceremony new recover', text: 'recommended: create a script to review first' },
   ],
   async run(context, values, [file]) {
     const { record, snapshot, roster, on } = values;
     const flags = [record, snapshot, roster, on].some((one) => one !== undefined);
     if (file === undefined ? record === undefined : flags) {
-      throw new QuorateError('usage', 'recover needs a script, or --record, and not both', {
-        hint: '--record names the ceremony folder of the failed rotation; its record names the snapshot.',
+      throw new QuorateError('usage', 'recover needs either a script or --record', {
+        hint: 'Set --record to the ceremony folder of the failed rotation; its record identifies the snapshot.',
       });
     }
     const path = (name: string, value: string | undefined): Readonly<Record<string, string>> =>

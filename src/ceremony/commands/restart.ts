@@ -10,9 +10,9 @@ export const command = defineCommand({
       value: 'COMMAND',
       description: 'a shell command that restarts $QUORATE_PEER at $QUORATE_PEER_HOST (default: ask an operator)',
     },
-    'to-version': { value: 'VERSION', description: 'an upgrade: every peer must come back with this version' },
+    'to-version': { value: 'VERSION', description: 'for an upgrade: the version that every peer must report afterwards' },
     'only': { value: 'PEER', repeat: true, description: 'restart only this peer (default: all)' },
-    'timeout': { value: 'SECONDS', description: 'how long a peer may take to come back (default: 300)' },
+    'timeout': { value: 'SECONDS', description: 'how long to wait for each peer to restart (default: 300)' },
     ...wholeClusterOptions,
   },
   examples: [
@@ -21,7 +21,7 @@ export const command = defineCommand({
       command: `quorate restart --restart-command 'kubectl delete pod "$QUORATE_PEER"'`,
       text: 'restarts pods, standbys first',
     },
-    { command: 'quorate restart --to-version 2.0.1', text: 'an upgrade, with a snapshot before it' },
+    { command: 'quorate restart --to-version 2.0.1', text: 'an upgrade; saves a snapshot first' },
     { command: 'quorate restart ceremonies/restart.yaml', text: 'from a reviewed script' },
   ],
   run(context, values, [file]) {
@@ -36,7 +36,7 @@ export const command = defineCommand({
     }
     if (file !== undefined && Object.values(flags).some((value) => value !== undefined)) {
       throw new QuorateError('usage', 'restart takes its settings from a script or from options, not from both', {
-        hint: 'Put the setting into the script, where reviewers see it.',
+        hint: 'Put the setting in the script, so that it is reviewed.',
       });
     }
     return conductShort(context, 'restart', values, {

@@ -13,12 +13,12 @@ const FINAL = new Set<string>(['cancelled', 'bug', 'deadline-passed']);
 /** As `custodian decrypt --proof` prints it. */
 const PROOF_START = '{"proof":"share",';
 
-const NEXT_STEP = 'After the proofs, a threshold of custodians must give their new share at this terminal.';
+const NEXT_STEP = 'After the proofs, a threshold of custodians must submit their new shares at this terminal.';
 const REMOTE_ADVICE =
-  'If too few have their key here, choose "stop": the ceremony then continues with everyone on their own machine.';
+  'If too few have their key here, choose "stop" to continue with all custodians on their own machines.';
 const NO_REMOTE_ADVICE =
   'They need their key or card here, or the file from "quorate custodian decrypt FILE --output SHARE". ' +
-  'Giving it from their own machines would need an SSH key for every custodian in the script.';
+  'Submitting from their own machines requires an SSH key for every custodian in the script.';
 
 /** The proofs of custodians at the administrator's terminal. */
 export interface RoomProofs {
@@ -59,7 +59,7 @@ export function createRoomProofs(
   async function proveElsewhere(issued: IssuedShare): Promise<ShareProof | undefined> {
     explain(`Send ${issued.holder} the file above. On their own machine they run:`);
     output.say(`    quorate custodian decrypt ${quoteShellWord(basename(issued.file))} --proof`);
-    const line = await prompts.text('The line that it printed (empty: go back):', { expects: { start: PROOF_START } });
+    const line = await prompts.text('Proof printed by that command (empty: go back):', { expects: { start: PROOF_START } });
     if (line === '') return undefined;
     const { x, salt, sha256 } = (await import('../proof.ts')).parseProof(line, issued);
     return { x, salt, sha256, how: "proof from the custodian's own machine" };
@@ -75,7 +75,7 @@ export function createRoomProofs(
     output.say();
     output.say(`${issued.holder}   ${shownPath(context.cwd, issued.file)}`);
     const way = await prompts.choose<'here' | 'elsewhere' | 'stop'>(
-      `${issued.holder}, how do you prove that you can read your share?`,
+      `${issued.holder}, where will you decrypt your share to verify it?`,
       [
         { name: 'here, with gpg', value: 'here' },
         { name: 'on my own machine', value: 'elsewhere' },
@@ -84,13 +84,13 @@ export function createRoomProofs(
     );
     if (way !== 'stop') return way;
     throw new QuorateError('ceremony-interrupted', 'stopped, to continue with remote custodians', {
-      hint: 'Run the command with --remote that is shown above. The proofs so far are kept.',
+      hint: 'Run the command with --remote that is shown above. The proofs received so far are kept.',
     });
   }
 
   return {
     async prove(issued) {
-      if (!options.isEncrypted(issued.ciphertext)) return proveHere(issued, 'read in clear');
+      if (!options.isEncrypted(issued.ciphertext)) return proveHere(issued, 'read in plaintext');
       for (;;) {
         const isHere = (await chooseWay(issued)) === 'here';
         try {
@@ -100,7 +100,7 @@ export function createRoomProofs(
           if (proof === undefined) continue;
           const other = issued.taken.get(proof.x);
           if (other !== undefined)
-            throw new QuorateError('share-owner', `that is ${other}'s share, which is proved already`);
+            throw new QuorateError('share-owner', `that is ${other}'s share, which is already verified`);
           if (!isHere) absent.add(issued.holder);
           return proof;
         } catch (error) {
@@ -112,7 +112,7 @@ export function createRoomProofs(
     adviseAbsent(holders) {
       const names = holders.filter((holder) => absent.has(holder));
       if (names.length === 0) return;
-      explain(`${names.join(', ')} proved their share elsewhere. ${advice ?? ''}`);
+      explain(`${names.join(', ')} verified their share on another machine. ${advice ?? ''}`);
       absent.clear();
     },
   };

@@ -89,7 +89,7 @@ export function createRoom(context: Context, programs: Programs, options: RoomOp
     const left = holders.filter((holder) => !request.present.includes(holder));
     if (left.length === 0) return undefined;
     proofs.adviseAbsent(left);
-    const chosen = await prompts.choose<string | typeof ELSE | typeof STOP>(`${number}: who gives it?`, [
+    const chosen = await prompts.choose<string | typeof ELSE | typeof STOP>(`${number}: who submits it?`, [
       ...left.map((holder) => ({ name: holder, value: holder })),
       { name: '(somebody else)', value: ELSE },
       { name: '(nobody: stop here)', value: STOP },
@@ -138,7 +138,7 @@ export function createRoom(context: Context, programs: Programs, options: RoomOp
         const second = await prompts.secret(`${question}, again`);
         try {
           if (first.length >= 12 && first.equals(second)) return first.clone();
-          output.say(first.length < 12 ? '  At least 12 characters.' : '  The two are not the same.');
+          output.say(first.length < 12 ? '  Use at least 12 characters.' : '  The two passwords differ. Try again.');
         } finally {
           first.wipe();
           second.wipe();
@@ -159,7 +159,7 @@ export function createRoom(context: Context, programs: Programs, options: RoomOp
       for (const field of fields) answers[field] = await prompts.text(`${field}:`, { check: fitsRecord });
       // Whoever types a word here has something to say, which would be lost.
       const check = (text: string): true | string =>
-        /^\s*(?:y|yes|ok|done)?\s*$/i.test(text) || 'Nothing is written down here. Ctrl-C stops the ceremony.';
+        /^\s*(?:y|yes|ok|done)?\s*$/i.test(text) || 'Text typed here is not recorded. Press Enter to continue, or Ctrl-C to stop.';
       if (fields.length === 0) await prompts.text('Press enter when it is done', { expects: DONE, check });
       return answers;
     },
@@ -167,17 +167,17 @@ export function createRoom(context: Context, programs: Programs, options: RoomOp
     async acceptException(question, typed) {
       if (!prompts.interactive) return false;
       const check = (text: string): true | string =>
-        ['', typed].includes(text.trim()) || `Type exactly: ${typed} (nothing for no)`;
+        ['', typed].includes(text.trim()) || `Type exactly: ${typed} (leave empty to decline)`;
       const expects = { answers: [typed] };
-      return (await prompts.text(`${question} Type ${typed} to go on:`, { check, expects })) === typed;
+      return (await prompts.text(`${question} Type ${typed} to continue:`, { check, expects })) === typed;
     },
 
     async foreignProgress(peer, status) {
-      const found = `${peer}: ${status.progress} of ${status.threshold} shares were given before this`;
+      const found = `${peer}: ${status.progress} of ${status.threshold} shares were already submitted`;
       if (options.reset === true) return 'reset';
       if (!prompts.interactive) return 'go on';
       return prompts.choose(found, [
-        { name: 'go on with them', value: 'go on' },
+        { name: 'continue with those shares', value: 'go on' },
         { name: 'reset, and start from zero', value: 'reset' },
       ]);
     },
@@ -197,7 +197,7 @@ function cancelAsSlip({ prompts, signal }: Context, gpg: Programs['gpg']): Progr
 }
 
 /** The record takes no longer lines. */
-const fitsRecord = (text: string): true | string => text.length <= 400 || 'Say it in 400 characters.';
+const fitsRecord = (text: string): true | string => text.length <= 400 || 'Use at most 400 characters.';
 
 /** Decrypts with this machine's key from `custodian init` if the message is for it. The key is locked again at once. */
 function withCustodianKey(context: Context, gpg: Programs['gpg']): Programs['gpg'] {

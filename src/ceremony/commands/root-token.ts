@@ -6,11 +6,11 @@ import { conductShort, quorumOptions } from './short-ceremony.ts';
 
 /** `quorate root-token`: a root token by quorum for one plan, revoked however it ends. */
 export const command = defineCommand({
-  arguments: [{ name: 'SCRIPT', optional: true, description: 'a reviewed root-token script; without one, --plan' }],
+  arguments: [{ name: 'SCRIPT', optional: true, description: 'a reviewed root-token script; otherwise use --plan' }],
   options: {
     ...quorumOptions,
-    'plan': { value: 'FILE', description: 'the actions alone, as a YAML list; as `plan` in a script' },
-    'unlisted-share': { description: 'let a share through that is not in the roster, after a typed confirmation' },
+    'plan': { value: 'FILE', description: 'a YAML list of actions, in the format of `plan` in a script' },
+    'unlisted-share': { description: 'accept a share that is not in the roster, after a typed confirmation' },
   },
   examples: [
     {
@@ -19,18 +19,18 @@ export const command = defineCommand({
     },
     {
       command: 'quorate ceremony check root-token.yaml --live',
-      text: 'first: what the plan will change; changes nothing',
+      text: 'run first: previews what the plan will change',
     },
     {
       command: 'quorate root-token --plan plan.yaml --share-file alice.pgp',
-      text: "a plan alone; Alice's issued share is decrypted by her gpg, then the others are asked",
+      text: "from a plan; gpg decrypts Alice's share, then the other custodians are prompted",
     },
   ],
   async run(context, values, [file]) {
     const planFile = values.plan;
     if ((file === undefined) === (planFile === undefined)) {
-      throw new QuorateError('usage', 'root-token needs a script, or --plan, and not both', {
-        hint: '`quorate ceremony new root-token` writes a script to edit and review, which is the better way.',
+      throw new QuorateError('usage', 'root-token needs either a script or --plan', {
+        hint: 'Recommended: run `quorate ceremony new root-token` to create a script, then edit and review it.',
       });
     }
     const actions = planFile === undefined ? [] : await readPlan(resolve(context.cwd, planFile));

@@ -4,12 +4,12 @@ import { conductRotation, rotationOptions } from './rotation-flags.ts';
 /** `quorate rotate-root-key`: new unseal shares, verified before they take effect. */
 export const command = defineCommand({
   arguments: [
-    { name: 'SCRIPT', optional: true, description: 'a reviewed script; without one the flags below make it' },
+    { name: 'SCRIPT', optional: true, description: 'a reviewed script (default: generated from the options)' },
   ],
   options: {
     ...rotationOptions,
     'auto-unseal': {
-      description: 'the cluster unseals itself: recovery shares authorise the new root key, and none are issued',
+      description: 'for auto-unseal: recovery key shares authorise the rotation, and no shares are issued',
     },
   },
   examples: [
@@ -17,9 +17,9 @@ export const command = defineCommand({
     {
       command:
         'quorate rotate-root-key --threshold 2 \\\n      --custodian Alice=alice.asc --custodian Bo=bo.asc --custodian Chris=chris.asc',
-      text: 'the same from flags; the script that they make is kept in the record',
+      text: 'from options; the generated script is saved in the record',
     },
-    { command: 'quorate rotate-root-key --auto-unseal', text: 'of a cluster that unseals itself; proved by a restart' },
+    { command: 'quorate rotate-root-key --auto-unseal', text: 'for an auto-unseal cluster; verified by a restart' },
   ],
   run: (context, values, [file]) => conductRotation(context, 'rotate-root-key', values, file),
 });

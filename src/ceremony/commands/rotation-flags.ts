@@ -9,9 +9,9 @@ export const rotationOptions = {
   custodian: {
     value: 'NAME=KEYFILE',
     repeat: true,
-    description: 'who gets a new share, with their OpenPGP public key; once for each',
+    description: 'a custodian and their OpenPGP public key; repeat for each new share',
   },
-  threshold: { value: 'N', description: 'how many of the new shares are needed' },
+  threshold: { value: 'N', description: 'the number of new shares required (the threshold)' },
   ...quorumOptions,
 } as const;
 
@@ -30,8 +30,8 @@ export async function conductRotation(
     if (people.length > 0 || threshold !== undefined) {
       throw new QuorateError(
         'usage',
-        'with --auto-unseal no shares are issued: leave out --custodian and --threshold',
-        { hint: 'quorate rotate-recovery-key gives out new recovery shares.' },
+        '--auto-unseal issues no shares, and cannot be used with --custodian or --threshold',
+        { hint: 'To issue new recovery key shares, run quorate rotate-recovery-key.' },
       );
     }
     return conductShort(context, verb, values, {
@@ -39,8 +39,8 @@ export async function conductRotation(
     });
   }
   if (people.length === 0 || threshold === undefined || !/^\d{1,3}$/.test(threshold)) {
-    throw new QuorateError('usage', `without a script, ${verb} needs --custodian (once for each) and --threshold N`, {
-      hint: `\`quorate ceremony new ${verb}\` writes a script to edit and review, which is the better way.`,
+    throw new QuorateError('usage', `without a script, ${verb} needs --custodian (one per share) and --threshold N`, {
+      hint: `Recommended: run \`quorate ceremony new ${verb}\` to create a script, then edit and review it.`,
     });
   }
   const custodians = await Promise.all(people.map((one) => personOf(context, one)));

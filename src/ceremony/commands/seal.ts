@@ -7,15 +7,15 @@ export const command = defineCommand({
   options: {
     ...quorumOptions,
     'without-quorum': {
-      description: 'although nobody has shown that they can unseal again; asks for a typed confirmation',
+      description: 'seal without checking that custodians can unseal again; asks for a typed confirmation',
     },
   },
   examples: [
-    { command: 'quorate seal', text: 'custodians show their shares, which go nowhere; then every peer is sealed' },
-    { command: 'quorate seal --without-quorum', text: 'in an emergency; the record keeps that nobody was asked' },
+    { command: 'quorate seal', text: "checks the custodians' shares without sending them, then seals every peer" },
+    { command: 'quorate seal --without-quorum', text: 'in an emergency; the record notes that no shares were checked' },
     {
       command: 'quorate seal --accept idle --reason "intruder on peer 3"',
-      text: 'although something is under way on a peer, or one does not answer',
+      text: 'even if an operation is in progress on a peer, or a peer is unreachable',
     },
   ],
   run: (context, values, [file]) =>

@@ -19,9 +19,9 @@ export const shareOptions = {
   'share-file': {
     value: 'FILE',
     repeat: true,
-    description: 'a share in a 0600 file, or as the PGP message that was issued; once for each',
+    description: 'a key share in a 0600 file, or as the issued PGP message; repeat for each',
   },
-  'share-fd': { value: 'N', repeat: true, description: 'the same from an open file descriptor; 0 is standard input' },
+  'share-fd': { value: 'N', repeat: true, description: 'read a share from a file descriptor; 0 is standard input' },
 } as const;
 
 /** A binary PGP message can end with any byte; in text, blanks do not count. */
@@ -106,8 +106,8 @@ export async function readNamedFile(
     return readShareSource(context, gpg, { kind: 'file', path: file }, options);
   }
   if (looksSecret(file)) return Secret.fromText(file);
-  throw new QuorateError('file-missing', 'the file that was named does not exist', {
-    hint: 'Its name is not repeated here, in case it was a secret. While you type, what leads to a file is shown.',
+  throw new QuorateError('file-missing', 'the share file does not exist', {
+    hint: 'Check the path. It is not repeated here in case it was a secret; the prompt only shows input that matches an existing path.',
   });
 }
 

@@ -15,8 +15,8 @@ export const ceremonyOptions = {
   ca: clusterOptions.ca,
   pin: clusterOptions.pin,
   ...namespaceOption,
-  as: { value: 'NAME', description: 'who runs it, so that they can sign the record; a script names them itself' },
-  records: { value: 'DIR', description: 'where the record goes (default: as quorate.yaml says, else ./records)' },
+  as: { value: 'NAME', description: 'your name, so that you can sign the record; only without a script' },
+  records: { value: 'DIR', description: 'the records folder (default: from quorate.yaml, else ./records)' },
   ...acceptOptions,
 } as const;
 
@@ -50,13 +50,13 @@ export async function conductShort(
   const path = script.file === undefined ? undefined : resolve(context.cwd, script.file);
   const reviewed = path === undefined ? undefined : await loadScript(await readText(path), path);
   if (reviewed !== undefined && reviewed.kind.name !== verb) {
-    throw new QuorateError('usage', `that is a script of kind ${reviewed.kind.name}`, {
+    throw new QuorateError('usage', `the script is for another kind of ceremony: ${reviewed.kind.name}`, {
       hint: `Run it with: quorate ceremony run ${script.file ?? ''}`,
     });
   }
   if (reviewed !== undefined && values.as !== undefined) {
     throw new QuorateError('usage', '--as is for ceremonies without a script', {
-      hint: 'Name the administrator in the script: its reviewers see there who runs it.',
+      hint: 'Name the administrator in the script instead.',
     });
   }
   const choice = clusterChoice(values);

@@ -30,23 +30,23 @@ export const command = defineCommand({
     ...clusterOptions,
     ...namespaceOption,
     ...shareOptions,
-    'unlisted-share': { description: 'let a share through that is not in the roster, after a typed confirmation' },
-    'reset': { description: 'drop the shares that somebody else has given before' },
-    'records': { value: 'DIR', description: 'where the record goes (default: as quorate.yaml says, else ./records)' },
+    'unlisted-share': { description: 'accept a share that is not in the roster, after a typed confirmation' },
+    'reset': { description: 'discard the shares submitted earlier, and start again' },
+    'records': { value: 'DIR', description: 'the records folder (default: from quorate.yaml, else ./records)' },
     ...acceptOptions,
     ...remoteOption,
   },
   examples: [
-    { command: 'quorate unseal', text: 'custodians give their shares at this terminal, hidden' },
-    { command: 'quorate unseal --peer vault-3', text: 'only the peer that was away' },
-    { command: 'quorate unseal --namespace team/a', text: 'only this namespace, by the custodians of its own seal' },
+    { command: 'quorate unseal', text: 'custodians enter their unseal key shares at a hidden prompt' },
+    { command: 'quorate unseal --peer vault-3', text: 'unseals only this peer' },
+    { command: 'quorate unseal --namespace team/a', text: "unseals only this namespace, with its own custodians' shares" },
     {
       command: 'quorate unseal --share-file alice.pgp',
-      text: "Alice's issued share, decrypted by her gpg; then the others are asked",
+      text: "gpg decrypts Alice's share, then the other custodians are prompted",
     },
     {
       command: 'quorate unseal --address https://127.0.0.1:8200 --ca ca.pem',
-      text: 'a single server that no quorate.yaml describes',
+      text: 'a single server that is not in quorate.yaml',
     },
   ],
   async run(context, values) {
@@ -120,7 +120,7 @@ export const command = defineCommand({
       ? undefined
       : {
           why: unsealed,
-          next: `For the rest, when it is ready: quorate unseal${cluster.namespace === undefined ? '' : ` --namespace ${cluster.namespace}`}`,
+          next: `When the remaining peers are ready, run: quorate unseal${cluster.namespace === undefined ? '' : ` --namespace ${cluster.namespace}`}`,
         };
     context.output.result(
       {

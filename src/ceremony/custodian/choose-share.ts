@@ -32,7 +32,7 @@ export function chooseShare({ shares, damaged }: Inventory, { cluster, generatio
   if (latest === undefined) throw notStored(ofCluster, generation, damaged);
   const fingerprints = latest.fingerprints.map((fingerprint) => ({ fingerprint }));
   if (fitting.every((one) => isListed(one, fingerprints))) return latest;
-  throw new QuorateError('usage', `${fitting.length} different shares of ${latest.cluster} fit`, {
+  throw new QuorateError('usage', `${fitting.length} different stored shares of ${latest.cluster} match`, {
     hint: `Name one with --id. ${LIST_HINT}`,
   });
 }
@@ -42,7 +42,7 @@ function notStored(
   generation: number | undefined,
   damaged: readonly string[],
 ): QuorateError {
-  const damage = damaged.length === 0 ? '' : ` Damaged, and ignored: ${damaged.join(', ')}.`;
+  const damage = damaged.length === 0 ? '' : ` Corrupt files were ignored: ${damaged.join(', ')}.`;
   const error = (message: string, hint: string): QuorateError =>
     new QuorateError('share-not-stored', message, { hint: `${hint}${damage}` });
   const add = 'Add your share with `quorate custodian add-share FILE`.';

@@ -43,7 +43,7 @@ export async function loadIdentity(home: string): Promise<CustodianIdentity | un
 export function assertNoIdentity(home: string): void {
   if (!existsSync(join(home, FOLDER))) return;
   throw new QuorateError('file-exists', `there is already a custodian key in ${home}`, {
-    hint: 'It is never overwritten, because your shares need it. `quorate custodian check` shows it. For a second key, set QUORATE_CUSTODIAN_HOME to another folder.',
+    hint: 'The key is never overwritten, because your shares are encrypted to it. Run `quorate custodian check` to see it. For a second key, set QUORATE_CUSTODIAN_HOME to another folder.',
   });
 }
 

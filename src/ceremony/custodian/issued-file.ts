@@ -40,5 +40,5 @@ function findReplacement(lines: readonly RecordLine[], set: string): string | un
   const newest = sets.at(-1);
   return newest === undefined || newest.state === 'void'
     ? 'The shares from before that ceremony are still valid.'
-    : `Take the one in ${newest.folder}/, which was issued later.`;
+    : `Use the share in ${newest.folder}/, which was issued later.`;
 }

@@ -85,7 +85,7 @@ export function readPaper(text: Uint8Array): Uint8Array | undefined {
     const share = correct === PAPER_LINES ? decodeHex(digits, digits.length >> 1) : undefined;
     digits.fill(0);
     if (share !== undefined) return share;
-    throw new QuorateError('share-invalid', `line ${correct + 1} of the paper copy is missing, or its checksum is`, {
+    throw new QuorateError('share-invalid', `line ${correct + 1} of the paper copy is missing, or has no checksum`, {
       hint: 'Give all four lines, each with its checksum in parentheses. At a prompt, press Enter only after the last.',
     });
   });

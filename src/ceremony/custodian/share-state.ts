@@ -89,7 +89,7 @@ function evaluateByRoster(entry: StoreEntry, entries: readonly StoreEntry[], ros
   const isComplete = peers.length > 0 && (roster.unlisted ?? 0) === 0;
   return isSameHistory && isComplete
     ? { state: 'void' }
-    : unknown('the roster does not list it. It is void, or from another cluster that had this name.');
+    : unknown('the roster does not list it. It was discarded, or is from another cluster that had this name.');
 }
 
 const unknown = (reason: string): Evaluation => ({ state: 'unknown', reason });

@@ -76,7 +76,7 @@ export async function saveShare(
   // Other bytes under this name can only be a damaged copy of this message.
   if (!(await isStored())) await replaceFile(file, message);
   if (!(await isStored())) {
-    throw new QuorateError('file-invalid', `${file} does not read back as it was written`, {
+    throw new QuorateError('file-invalid', `${file} differs from what was just written to it`, {
       hint: 'Check the disk, or set QUORATE_CUSTODIAN_HOME to a folder on another one.',
     });
   }
@@ -198,5 +198,5 @@ async function writeJson(path: string, value: unknown): Promise<void> {
 }
 
 function damagedFile(path: string): QuorateError {
-  return new QuorateError('file-invalid', `${path} is damaged`, { hint: 'Restore it from your backup.' });
+  return new QuorateError('file-invalid', `${path} is corrupt`, { hint: 'Restore it from your backup.' });
 }

@@ -30,30 +30,30 @@ export function checkReceipt(
 ): Signer {
   const signer = signers.find(({ ssh }) => ssh !== undefined && ssh === key);
   if (key === undefined || signer?.holder !== body.custodian) {
-    const whose = signer === undefined ? 'no custodian of this ceremony' : signer.holder;
+    const whose = signer === undefined ? 'a key that belongs to no custodian of this ceremony' : signer.holder;
     throw new QuorateError(
       'signature-invalid',
       key === undefined
-        ? `the signature of this receipt does not hold; it says that it is ${body.custodian}'s`
-        : `this receipt is in the name of ${body.custodian}, and was signed by ${whose}`,
-      { hint: 'Ask them on the telephone. A receipt is signed with the SSH key that the roster names.' },
+        ? `the receipt in the name of ${body.custodian} has an invalid signature`
+        : `the receipt in the name of ${body.custodian} was signed by ${whose}`,
+      { hint: 'Call the custodian. They must sign receipts with their SSH key from the roster.' },
     );
   }
   const mismatch = firstMismatch(run, invitation, body);
   if (mismatch !== undefined) {
     throw new QuorateError('receipt-mismatch', `${body.custodian}'s receipt is for another ${mismatch}`, {
-      hint: 'It is an old one, or for an invitation that is void by now. Send them the newest invitation.',
+      hint: 'The receipt or its invitation is out of date. Send the custodian the newest invitation.',
     });
   }
   const { share } = signer;
   if (share !== undefined && (share.x !== body.x || share.fingerprint !== body.fingerprint)) {
-    throw new QuorateError('receipt-mismatch', `${body.custodian}'s receipt is for another share than the roster's`, {
-      hint: 'Compare their roster with the one here.',
+    throw new QuorateError('receipt-mismatch', `the share in ${body.custodian}'s receipt does not match the roster`, {
+      hint: "Compare the custodian's roster with yours.",
     });
   }
   if (held.some(({ custodian }) => custodian === body.custodian)) {
-    throw new QuorateError('receipt-duplicate', `${body.custodian}'s receipt is here already`, {
-      hint: 'Each counts once. Wait for the next custodian.',
+    throw new QuorateError('receipt-duplicate', `${body.custodian}'s receipt was already received`, {
+      hint: 'Each receipt counts only once. Wait for the next custodian.',
     });
   }
   return signer;

@@ -162,8 +162,8 @@ function saysWrong({ said }: ReceiptBody): boolean {
 /** Those who hold these shares, with what their receipts must say of them. */
 function signersOf({ roster, name }: ShareSet): readonly Signer[] {
   if (roster === undefined) {
-    throw new QuorateError('roster-invalid', `without a roster nobody can tell whose receipts count for ${name}`, {
-      hint: 'Name the roster in quorate.yaml, with the SSH keys of its holders.',
+    throw new QuorateError('roster-invalid', `cannot verify receipts for ${name}: there is no roster`, {
+      hint: "Set roster in quorate.yaml to a roster that lists the custodians' SSH keys.",
     });
   }
   return roster.shares.map(({ holder, ssh, x, fingerprint }) => ({
@@ -189,7 +189,7 @@ async function take(
     const everybody = [...signers, ...(run.roster?.shares ?? [])];
     if (isLate(run, invitation, everybody, receipt, key)) {
       await keepLate(run, receipt, key ?? '');
-      run.people.say(`  receipt of ${who}, for an invitation that is over: kept beside the record`);
+      run.people.say(`  receipt of ${who}, for an earlier invitation: saved with the record`);
       return;
     }
     const { ssh = '' } = checkReceipt(run, invitation, signers, held, receipt, key);
@@ -214,19 +214,19 @@ function tellMissing(
   const what = missing === 1 ? 'one receipt is' : `${missing} receipts are`;
   run.people.say(
     over
-      ? `  ${where}: all that was needed is given; ${what} missing.`
-      : `  ${where}: ${counted} of ${needed} count; ${what} missing.`,
+      ? `  ${where}: all required shares were submitted; ${what} missing.`
+      : `  ${where}: ${counted} of ${needed} shares submitted; ${what} missing.`,
   );
-  run.people.say('  Have them run the same quorate ceremony join again: it gives the receipt once more.');
-  if (over) run.people.say('  Type "lost" when it will not come.');
+  run.people.say('  Ask the custodian to rerun quorate ceremony join to get the receipt again.');
+  if (over) run.people.say('  Type "lost" to continue without it.');
 }
 
 async function giveUp(run: Run, held: readonly ReceiptBody[], missing: number): Promise<Gathered> {
   await run.record({
     event: 'exception',
-    expected: 'a signed receipt for each share that counts',
-    happened: `${missing} did not come`,
-    decision: 'went on by what the servers say',
+    expected: 'a signed receipt for each accepted share',
+    happened: `${missing} did not arrive`,
+    decision: 'continued, based on the state reported by the servers',
     by: 'administrator',
   });
   return { kind: 'over', receipts: held };

@@ -70,12 +70,12 @@ export function parseInvitation(line: string): Invitation {
   if (checked.success) {
     const { session } = checked.output;
     if (session === undefined || hasValidSignature('invitation', { ...checked.output, session })) return checked.output;
-    throw new QuorateError('invitation-invalid', 'the invitation was changed after it was signed', {
-      hint: 'Give no share, and call the administrator.',
+    throw new QuorateError('invitation-invalid', 'the invitation was modified after it was signed', {
+      hint: 'Do not send your share. Call the administrator.',
     });
   }
-  throw new QuorateError('invitation-invalid', 'that is not an invitation', {
-    hint: 'It is the file, or the one line from quorate-invitation: on, that the administrator hands out. Never paste a share.',
+  throw new QuorateError('invitation-invalid', 'the input is not an invitation', {
+    hint: 'Use the administrator\'s invitation file, or the line that starts with "quorate-invitation:". Never paste a share.',
   });
 }
 

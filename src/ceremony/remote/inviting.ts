@@ -20,10 +20,10 @@ import { isOpenToAnybody } from '../../vault/unauthenticated.ts';
 
 /** What is true of every ticket, and what the report says. */
 const TICKETS =
-  'custodians have tickets for this ceremony: the audit log names them. Who issues tickets could use them; the signed receipts are the proof';
+  'custodians have tickets for this ceremony: the audit log names them. The issuer could also use the tickets, so the signed receipts are the evidence';
 
 const NO_TICKETS =
-  'This invitation has no tickets. If the server wants a token, each custodian needs a login, or a ticket from quorate custodian ticket.';
+  'This invitation has no tickets. If the server requires a token, each custodian needs their own credentials, or a ticket from quorate custodian ticket.';
 
 /** How often a set of shares has turned out wrong; a resumed ceremony counts the same. */
 export function roundOf(run: Run): number {
@@ -32,7 +32,7 @@ export function roundOf(run: Run): number {
 
 function currentStep(run: Run): LineOf<'step.started'> {
   const started = linesOf(run.events, 'step.started').at(-1);
-  if (started === undefined) throw new QuorateError('bug', 'an invitation before the first step');
+  if (started === undefined) throw new QuorateError('bug', 'an invitation was created before the first step');
   return started;
 }
 
@@ -63,11 +63,11 @@ export async function createInvitation(
   if (without.length === signers.length) {
     throw new QuorateError(
       'roster-invalid',
-      'no custodian has an SSH key in the roster, so that no receipt can count',
-      { hint: 'Custodians enroll with --ssh-key; in scripts their key stands under ssh.' },
+      'no custodian has an SSH key in the roster, so no receipt can be verified',
+      { hint: "Have the custodians enroll with --ssh-key, or add their keys to the script under ssh." },
     );
   }
-  if (without.length > 0) run.people.say(`  ${without.join(', ')}: no SSH key is known, so that no receipt can count.`);
+  if (without.length > 0) run.people.say(`  ${without.join(', ')}: no SSH key is registered, so their receipts cannot be verified.`);
   const { id: ceremony } = openingOf(run.events);
   const started = currentStep(run);
   const surveys = await surveyCluster(run);
@@ -165,7 +165,7 @@ async function bindTickets(run: Run, invitation: Invitation): Promise<void> {
     if (bound === true) await recordTicketUse(run);
   } catch (error) {
     if (!isQuorateError(error, 'denied')) throw error;
-    run.people.say(`  ${error.message}: the tickets still open what came before. ${error.hint ?? ''}`);
+    run.people.say(`  ${error.message}: the tickets are still bound to the previous operation. ${error.hint ?? ''}`);
   } finally {
     session.close();
   }

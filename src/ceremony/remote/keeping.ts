@@ -53,8 +53,8 @@ export async function keptReceipts(run: Pick<Run, 'events' | 'folder'>): Promise
     if (one.event !== 'receipt') continue;
     const bytes = await readBounded(join(run.folder, one.file));
     if (sha256(bytes) !== one.digest) {
-      throw new QuorateError('record-invalid', `${one.file} is not the receipt that the record has`, {
-        hint: 'Put back the folder of the ceremony as it was.',
+      throw new QuorateError('record-invalid', `the receipt ${one.file} does not match its hash in the record`, {
+        hint: "Restore the ceremony's folder from an unmodified copy.",
       });
     }
     // It was checked when it was taken.

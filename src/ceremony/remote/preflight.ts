@@ -21,7 +21,7 @@ export const TICKETS = 'tickets';
 
 const ADD_KEYS =
   "Put their OpenPGP public keys into keys/ beside quorate.yaml. The roster must have each key's fingerprint, under pgp.";
-const BY_HAND = 'Each custodian needs a login, or a ticket from `quorate custodian ticket`.';
+const BY_HAND = 'Each custodian needs their own credentials, or a ticket from `quorate custodian ticket`.';
 
 interface RemoteCheck {
   readonly kind: Kind;
@@ -57,7 +57,7 @@ export async function checkRemote(
   const active = surveys.find(({ state }) => state === 'active')?.peer;
   // A second attempt with a login that was refused could lock its user out.
   if (active === undefined || hasFailed(findings, 'login')) {
-    return [...signing, notice(TICKETS, 'Tickets were not checked: that needs an active node and a working login.')];
+    return [...signing, notice(TICKETS, 'Tickets were not checked: that needs an active node and working credentials.')];
   }
   return [...signing, await checkTickets(run, active, needs.operation, custodians)];
 }
@@ -67,7 +67,7 @@ const hasFailed = (findings: readonly Finding[], code: string): boolean =>
 
 function checkHolders(run: PreflightRun, findings: readonly Finding[]): readonly Finding[] {
   if (hasFailed(findings, 'roster')) return [];
-  const fix = 'Name the roster in quorate.yaml, with the SSH keys of its holders.';
+  const fix = "Set roster in quorate.yaml to a roster that lists the custodians' SSH keys.";
   const found =
     run.roster === undefined
       ? [failed(SSH_KEYS, 'receipts cannot be verified without a roster', fix)]
@@ -116,13 +116,13 @@ async function checkTickets(
 const isTicketProblem = ({ code, severity }: Finding): boolean => code === TICKETS && severity === 'error';
 
 const explain = ({ message: finding, fix = '' }: Finding): readonly string[] => [
-  `Remote custodians get no tickets automatically: ${finding}.`,
+  `Tickets cannot be issued automatically to remote custodians: ${finding}.`,
   fix,
 ];
 
 /** Turns a failed ticket finding into warnings, for a run without a terminal. */
 export function warnOfTickets(findings: readonly Finding[]): readonly Finding[] {
-  const unchecked = 'Not checked whether the custodians have logins, or will get tickets by hand.';
+  const unchecked = 'Not checked whether the custodians have their own credentials, or will get tickets by hand.';
   return findings.flatMap((one) =>
     isTicketProblem(one) ? [...explain(one), unchecked].map((line) => notice(TICKETS, line)) : [one],
   );
@@ -137,7 +137,7 @@ export async function askAboutTickets(
   const problem = findings.find(isTicketProblem);
   if (problem === undefined) return findings;
   for (const line of explain(problem)) people.say(line);
-  if (!(await confirm('Do they have logins, or will you issue their tickets by hand?'))) return findings;
-  const confirmed = `the administrator confirmed that custodians have logins or get tickets by hand (${problem.message})`;
+  if (!(await confirm('Do they have their own credentials, or will you issue tickets by hand?'))) return findings;
+  const confirmed = `the administrator confirmed that custodians have their own credentials or get tickets by hand (${problem.message})`;
   return findings.map((one) => (one === problem ? passed(TICKETS, confirmed) : one));
 }

@@ -85,7 +85,7 @@ const ARMOUR = /^-----BEGIN SSH SIGNATURE-----\n[A-Za-z0-9+/=\n]+-----END SSH SI
 
 /** The bytes that a custodian signs. @throws QuorateError `bug` when a field is not what it must be. */
 export function receiptBytes(one: ReceiptBody): Uint8Array {
-  if (!v.is(body, one)) throw new QuorateError('bug', 'a receipt is not what a receipt must be');
+  if (!v.is(body, one)) throw new QuorateError('bug', 'a receipt does not match its schema');
   return new TextEncoder().encode(`${canonicalJson(one)}\n`);
 }
 
@@ -106,8 +106,8 @@ export function parseReceipt(line: string): Receipt {
       return { body: checked.output, bytes: encode(text), signature: encode(signature) };
     }
   }
-  throw new QuorateError('receipt-invalid', 'that is not a receipt', {
-    hint: 'It is the file, or the one line from quorate-receipt: on, that quorate ceremony join gives. Never paste a share.',
+  throw new QuorateError('receipt-invalid', 'the input is not a receipt', {
+    hint: 'Use the receipt file from quorate ceremony join, or the line that starts with "quorate-receipt:". Never paste a share.',
   });
 }
 
@@ -134,8 +134,8 @@ export function answerLines({ said, give, step }: ReceiptBody): readonly string[
       return give === 'proof' ? 'decrypted on their own machine' : 'matches the roster; not sent';
     }
     if (isExpectedRefusal({ give, step }, answer)) return `${peer}: refuses the old shares, as expected`;
-    const word = { again: 'counted before', opening: 'has its shares, and joins' }[answer as string] ?? answer;
-    const count = progress === undefined ? '' : `, ${progress} count`;
+    const word = { counted: 'share accepted', again: 'share already accepted', opening: 'threshold reached, joining the cluster' }[answer as string] ?? answer;
+    const count = progress === undefined ? '' : `, ${progress} so far`;
     return `${peer}: ${word}${count}${why === undefined ? '' : ` (${why})`}`;
   });
 }

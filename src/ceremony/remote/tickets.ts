@@ -120,8 +120,8 @@ function rulesOf(
 function withinHome(namespace: string, home: string): string {
   if (home === '') return namespace;
   if (namespace.startsWith(`${home}/`)) return namespace.slice(home.length + 1);
-  throw new QuorateError('usage', `tickets of ${home} open nothing in ${namespace}`, {
-    hint: 'In quorate.yaml, namespace is where people log in: it must be one that the other lies in.',
+  throw new QuorateError('usage', `tickets issued in the namespace ${home} are not valid in ${namespace}`, {
+    hint: "Set `namespace` in quorate.yaml to a parent of the ceremony's namespace.",
   });
 }
 
@@ -197,7 +197,7 @@ export async function writePolicy(
   if (written?.policy === policy) return;
   throw new QuorateError(
     'server-response',
-    `${session.peer.name} did not keep the policy of the tickets as it was written`,
+    `the ticket policy read back from ${session.peer.name} differs from the one written`,
   );
 }
 
@@ -226,7 +226,7 @@ export async function issueTicket(login: TicketLogin, terms: TicketTerms): Promi
   const kept = (await session.read(rolePath)) as { token_bound_cidrs?: unknown; token_no_default_policy?: unknown };
   const bound = Array.isArray(kept.token_bound_cidrs) ? kept.token_bound_cidrs.length : 0;
   if (bound !== cidrs.length || kept.token_no_default_policy !== true) {
-    throw new QuorateError('server-response', `${session.peer.name} did not keep the terms of the ticket`);
+    throw new QuorateError('server-response', `the ticket role read back from ${session.peer.name} lacks the requested restrictions`);
   }
   const path = `auth/token/create/${role}`;
   const body = {
@@ -238,7 +238,7 @@ export async function issueTicket(login: TicketLogin, terms: TicketTerms): Promi
   const reply = await must(session, 'POST', path, body, wrapTtl);
   const wrap = (reply.body as { wrap_info?: { token?: unknown; creation_path?: unknown } } | null)?.wrap_info;
   if (typeof wrap?.token !== 'string' || wrap.creation_path !== path) {
-    throw new QuorateError('server-response', `${session.peer.name} did not wrap the ticket`);
+    throw new QuorateError('server-response', `${session.peer.name} did not return the ticket as a wrapped response`);
   }
   return { ceremony, holder, wrapped: wrap.token, path };
 }
@@ -273,6 +273,6 @@ async function must(
   if (reply.status < 300) return reply;
   if (reply.status !== 403) throw refusal(session.peer.name, `${method} ${path}`, reply);
   throw new QuorateError('denied', `${session.peer.name} denied ${method} ${path}`, {
-    hint: 'Tickets need the rules that the policy ceremony-tickets in ceremonies/init.yaml has.',
+    hint: 'Grant your token the policy ceremony-tickets, which ceremonies/init.yaml defines.',
   });
 }

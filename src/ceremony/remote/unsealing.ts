@@ -60,7 +60,7 @@ export async function unsealRemotely(
     });
     if (kind === 'fell') {
       await run.record({ event: 'share.refused', reason: 'shares-wrong' });
-      run.people.say('  The shares given do not open the peers together; they count from zero.');
+      run.people.say('  The submitted shares did not unseal the peers; unseal progress was reset.');
     }
     if (kind === 'over') {
       for (const { peer, answer } of receipts.flatMap(({ said }) => said)) if (answer === 'opening') opening.add(peer);
@@ -75,7 +75,7 @@ export async function unsealRemotely(
 /** A share that reaches a peer while it joins stays in its memory, and an unsealed peer refuses a reset. */
 async function reportSurplusShares(run: Run, surveys: readonly PeerSurvey[]): Promise<void> {
   for (const { peer } of surveys.filter((one) => isOpen(one) && (one.seal?.progress ?? 0) > 0)) {
-    const text = `${peer.name} is unsealed and still holds a share that came too late: restart it to clear the share`;
+    const text = `${peer.name} is unsealed but still holds a surplus share in memory: restart it to clear the share`;
     await run.record({ event: 'note', text });
     run.people.say(`  ${text}`);
   }
@@ -89,7 +89,7 @@ async function nonceFor(run: Run, sealed: readonly PeerSurvey[]): Promise<string
     const kept = (await keptReceipts(run)).filter((one) => one.nonce === standing && mayCount(one));
     if (kept.length <= counted) return standing;
     run.people.say(
-      '  The peers count fewer shares than there are receipts. All must be given again, to those that are sealed.',
+      '  The peers have fewer shares than there are receipts. All shares must be submitted again to the sealed peers.',
     );
   }
   return randomBytes(16).toString('hex');

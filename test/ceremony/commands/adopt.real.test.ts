@@ -127,7 +127,7 @@ describe(`quorate adopt on ${SERVER}`, () => {
 
     it('holds a drill at a terminal, for a share that is only claimed', async () => {
       const terminal = typeQuorate(['adopt', '--cluster', 'prod'], { cwd: folder, env });
-      await terminal.waitFor(asks('Hold a drill now'));
+      await terminal.waitFor(asks('Run a drill now'));
       terminal.enter('y');
       for (const [turn, share] of live.shares.slice(0, 2).entries())
         await typeShare(terminal, `${turn + 1} of 2`, share);

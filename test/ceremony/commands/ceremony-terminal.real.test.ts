@@ -73,9 +73,9 @@ function expectTidy(terminal: TestTerminal): void {
 /** Cleo decrypts at home, and brings the line that was printed there; before that, she goes back once and mistypes once. */
 async function proveElsewhere(terminal: TestTerminal): Promise<void> {
   for (const line of ['', 'not a proof', undefined]) {
-    await terminal.waitFor(asks('Cleo, how do you prove'));
+    await terminal.waitFor(asks('Cleo, where will you decrypt'));
     terminal.press('down', 'enter');
-    await terminal.waitFor(asks('The line that it printed'));
+    await terminal.waitFor(asks('Proof printed by that command'));
     const issued = join((await lastRecord(folder)).folder, 'issued', 'cleo.pgp');
     const args = ['custodian', 'decrypt', issued, '--proof'];
     const proof = await quorate(args, { cwd: folder, env: { GNUPGHOME: home.path } });
@@ -93,12 +93,12 @@ it('checks and runs an init at a terminal, all by keyboard', async () => {
   await terminal.waitFor(asks('who is present:'));
   terminal.enter('Alice, Bo, Cleo, Erin');
   for (const name of ['Alice', 'Bo']) {
-    await terminal.waitFor(asks(`${name}, how do you prove`));
+    await terminal.waitFor(asks(`${name}, where will you decrypt`));
     terminal.press('enter');
   }
   await proveElsewhere(terminal);
   // The wrong file is called by its owner, and the custodian asked again.
-  await terminal.waitFor(asks('Share 1 of 2: who gives it'));
+  await terminal.waitFor(asks('Share 1 of 2: who submits it'));
   terminal.press('enter');
   await terminal.waitFor(asks('Alice, your share'));
   terminal.press('enter');
@@ -106,7 +106,7 @@ it('checks and runs an init at a terminal, all by keyboard', async () => {
   terminal.enter(join((await lastRecord(folder)).folder, 'issued', 'bo.pgp').slice(folder.length + 1));
   await terminal.waitFor("Bo's share, not Alice's");
   for (const [index, name] of ['Alice', 'Bo'].entries()) {
-    await terminal.waitFor(asks(`Share ${index + 1} of 2: who gives it\\?`));
+    await terminal.waitFor(asks(`Share ${index + 1} of 2: who submits it\\?`));
     terminal.press('enter');
     await terminal.waitFor(asks(`${name}, your share \\(hidden`));
     terminal.press('enter');
@@ -129,7 +129,7 @@ it('checks and runs an init at a terminal, all by keyboard', async () => {
   );
   expect(terminal.screen()).toMatch(/To decrypt the new share, gpg may ask .* of Bo's\s+OpenPGP\s+key/);
   // The prompts break lines themselves: what a person chose stands on one.
-  expect(terminal.screen()).toMatch(/^✔ Alice, how do you prove that you can read your share\? here, with gpg$/m);
+  expect(terminal.screen()).toMatch(/^✔ Alice, where will you decrypt your share to verify it\? here, with gpg$/m);
   expect(terminal.screen()).toMatch(/^✔ File with the share records\/[^ ]+\/issued\/alice\.pgp$/m);
 
   const { folder: record, lines } = await lastRecord(folder);

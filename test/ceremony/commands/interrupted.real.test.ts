@@ -62,7 +62,7 @@ const UP_TO: Readonly<Record<string, (terminal: TestTerminal) => Promise<void>>>
   'somebody is asked for their share': async (terminal) => {
     await UP_TO['people do something before a step']?.(terminal);
     terminal.press('enter');
-    await terminal.waitFor(asks('Share 1 of 2: who gives it\\?'));
+    await terminal.waitFor(asks('Share 1 of 2: who submits it\\?'));
     terminal.press('enter');
     await terminal.waitFor(asks('.*\\(hidden'));
   },

@@ -59,9 +59,9 @@ const decrypt = async (person: Custodian, ...args: readonly string[]): Promise<s
 };
 
 async function proveOnOwnMachine(terminal: TestTerminal, person: Custodian): Promise<void> {
-  await terminal.waitFor(asks(`${person.name}, how do you prove`));
+  await terminal.waitFor(asks(`${person.name}, where will you decrypt`));
   terminal.press('down', 'enter');
-  await terminal.waitFor(asks('The line that it printed'));
+  await terminal.waitFor(asks('Proof printed by that command'));
   terminal.enter(await decrypt(person, '--proof'));
 }
 
@@ -103,9 +103,9 @@ it('completes an init and, with the pasted login, a rotation', async () => {
   const newShare = async (person: Custodian): Promise<string[]> => ['--share-file', await findIssued(person)];
 
   const init = start('init', 'init.yaml');
-  expect(await init.waitFor(asks('Alice, how do you prove'))).toContain('must give their new share');
+  expect(await init.waitFor(asks('Alice, where will you decrypt'))).toContain('must submit their new shares');
   for (const person of people) await proveOnOwnMachine(init, person);
-  expect(await init.waitFor(asks('Share 1 of 2: who gives it'))).toContain('Alice, Bo proved their share elsewhere');
+  expect(await init.waitFor(asks('Share 1 of 2: who submits it'))).toContain('Alice, Bo verified their share on another machine');
   const resumedInit = await stopAndFollowHint(init);
   await everyoneJoins('unseal', newShare);
   expect((await resumedInit.exit).code, resumedInit.screen()).toBe(0);
@@ -119,7 +119,7 @@ it('completes an init and, with the pasted login, a rotation', async () => {
 
   const rotate = start('rotate-root-key', 'rotate.yaml', ...people.flatMap(oldShare));
   await proveOnOwnMachine(rotate, alice);
-  await rotate.waitFor(asks('Bo, how do you prove'));
+  await rotate.waitFor(asks('Bo, where will you decrypt'));
   const resumed = await stopAndFollowHint(rotate);
   await handIn(desk, await joinWith(bo, await invitationTo(desk, 'prove', seen)));
   const ticket = async (person: Custodian): Promise<string[]> => ['--ticket', await ticketFor(desk as Apart, person)];

@@ -95,14 +95,14 @@ describe('quorate unseal at a terminal', () => {
 
   it('hides a share that is pasted at another question, and takes it where a file was asked for', async () => {
     const terminal = open('unseal');
-    await terminal.waitFor(asks('Share 1 of 3: who gives it'));
+    await terminal.waitFor(asks('Share 1 of 3: who submits it'));
     terminal.press('enter');
     await terminal.waitFor(asks('.*\\(hidden'));
     terminal.press('enter');
     await terminal.waitFor(asks('File with the share'));
     terminal.enter(`x${share(0)}`);
     await terminal.waitFor(/not a share|invalid|characters/);
-    await terminal.waitFor(asks('Share 1 of 3: who gives it'));
+    await terminal.waitFor(asks('Share 1 of 3: who submits it'));
     terminal.press('enter');
     await terminal.waitFor(asks('.*\\(hidden'));
     terminal.press('enter');
@@ -110,7 +110,7 @@ describe('quorate unseal at a terminal', () => {
     terminal.enter(share(0));
     await terminal.waitFor('accepted from Alice Example');
     // Somebody else, who names no file either.
-    await terminal.waitFor(asks('Share 2 of 3: who gives it'));
+    await terminal.waitFor(asks('Share 2 of 3: who submits it'));
     terminal.press('up', 'up', 'enter');
     await terminal.waitFor(asks('.*\\(hidden'));
     terminal.press('enter');
@@ -172,7 +172,7 @@ describe('quorate unseal at a terminal', () => {
     await give(terminal, 1, 0, share(0));
     await terminal.waitFor(asks('[^\\n]*Type unlisted'));
     terminal.press('enter');
-    await terminal.waitFor(asks('Share 1 of 3: who gives it'));
+    await terminal.waitFor(asks('Share 1 of 3: who submits it'));
     expect(await standings(shared())).toEqual([SEALED]);
     terminal.press('enter');
     await terminal.waitFor(asks('.*\\(hidden'));

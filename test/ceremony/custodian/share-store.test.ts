@@ -166,7 +166,7 @@ describe('choosing', () => {
     await save(2, '03');
     await save(2, '02');
     const pending = await takeInventory(home, [first]);
-    expect(() => chooseShare(pending, { generation: 2 })).toThrow('2 different shares');
+    expect(() => chooseShare(pending, { generation: 2 })).toThrow('2 different stored shares');
     const inventory = await takeInventory(home, [rotate(first, '03')]);
     expect([{}, { generation: 1 }, { generation: 2 }].map((one) => chooseShare(inventory, one).x)).toEqual([
       '03',

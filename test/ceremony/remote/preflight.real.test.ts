@@ -22,7 +22,7 @@ interface Finding {
   readonly notice?: true;
 }
 
-const QUESTION = asks('Do they have logins');
+const QUESTION = asks('Do they have their own credentials');
 const ROLE = 'auth/approle/role/ceremony';
 
 describe('the preflight of a remote ceremony, on a cluster that was adopted without tickets', () => {
@@ -117,13 +117,13 @@ describe('the preflight of a remote ceremony, on a cluster that was adopted with
     const resumed = typeQuorate(['ceremony', 'resume', folder, ...limit], { cwd });
     await resumed.waitFor('.invitation');
     await resumed.exit;
-    expect(resumed.screen()).not.toContain('Do they have logins');
+    expect(resumed.screen()).not.toContain('Do they have their own credentials');
   });
 
   it('warns and continues without a terminal', async () => {
     const ended = await run('drill --remote handover --longest-wait 0.02');
     expect(errorCode(ended)).toBe('deadline-passed');
-    expect(ended.stderr).toContain('Remote custodians get no tickets automatically');
+    expect(ended.stderr).toContain('Tickets cannot be issued automatically to remote custodians');
     const { folder } = await lastRecord(cwd);
     expect(await readFile(join(folder, 'record.jsonl'), 'utf8')).toContain('Not checked whether the custodians');
   });
@@ -136,7 +136,7 @@ describe('the preflight of a remote ceremony, on a cluster that was adopted with
       await writeFile(join(cwd, `${index}.share`), share, { mode: 0o600 });
     const plan = 'ceremony run remote-custodians.yaml --share-file 0.share --share-file 1.share';
     await succeed(plan);
-    expect(await warning()).toContain('automatically: 0 of the 2 required holders');
+    expect(await warning()).toContain('to remote custodians: 0 of the 2 required holders');
 
     await mkdir(join(cwd, 'keys'));
     for (const { name, pgpFile } of crew.slice(0, 2)) await cp(pgpFile, join(cwd, 'keys', name));

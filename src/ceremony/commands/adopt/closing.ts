@@ -39,15 +39,15 @@ export function outcomeLines(outcome: Outcome, seal: SealStatus, paint: Paint): 
   const differing = changes.filter(({ state }) => state !== 'same').length + (file.state === 'same' ? 0 : 1);
   const summary =
     differing === 0
-      ? paint.good('Nothing to change: quorate.yaml and the cluster have what ceremonies need.')
+      ? paint.good('Nothing to change: quorate.yaml and the cluster are set up for ceremonies.')
       : applied
         ? paint.good(
-            `Made ${counted(differing, 'change', 'changes')}, and read ${differing === 1 ? 'it' : 'them'} back.`,
+            `Applied and verified ${counted(differing, 'change', 'changes')}.`,
           )
-        : paint.bad(`${counted(differing, 'thing is', 'things are')} missing or different. Nothing was changed.`);
-  const holders = `${seal.threshold} of ${seal.shares} ${seal.type === 'shamir' ? 'shares open it' : 'recovery shares authorise what is done to it'}`;
+        : paint.bad(`${counted(differing, 'item is', 'items are')} missing or different. Nothing was changed.`);
+  const holders = `${seal.threshold} of ${seal.shares} ${seal.type === 'shamir' ? 'unseal key shares unseal it' : 'recovery key shares authorise key operations'}`;
   const drill = next.at(-1) ?? DRILL;
-  const again = `Then run ${drill.replace(DRILL, ADOPT)} again. It checks all this, and offers the first drill.`;
+  const again = `Then run ${drill.replace(DRILL, ADOPT)} again. It repeats these checks and offers the first drill.`;
   return [
     '',
     `${paint.strong(cluster)}: ${counted(peers.length, 'peer', 'peers')}; ${holders}.`,
@@ -55,7 +55,7 @@ export function outcomeLines(outcome: Outcome, seal: SealStatus, paint: Paint): 
     ...(left.length === 0 ? [] : ['', 'Before the first drill']),
     ...left.flatMap((one) => leftLines(one, stanza, next)),
     ...(left.length > 0 && applied ? ['', ...wrapLines(again, 80, '')] : []),
-    ...(left.length === 0 && applied ? ['', 'Next, a drill, which changes nothing:', `  ${drill}`] : []),
+    ...(left.length === 0 && applied ? ['', 'Next, run a drill, which changes nothing:', `  ${drill}`] : []),
   ];
 }
 
@@ -64,7 +64,7 @@ function leftLines({ code, message: finding, fix: mend }: Finding, stanza: reado
   const indent = ' '.repeat(12);
   if (code === 'audit' && stanza.length > 0) {
     const how =
-      'Put this into the configuration of every peer, the same on each, and have each read it: systemctl reload openbao, or kill -HUP. No restart is needed.';
+      'Add this stanza, unchanged, to the configuration of every peer, and reload each one: systemctl reload openbao, or kill -HUP. No restart is needed.';
     return [...head, ...wrapLines(how, 80, indent), ...stanza.map((line) => `${indent}  ${line}`)];
   }
   // A roster that contradicts the servers is not mended by more claims.
@@ -73,9 +73,9 @@ function leftLines({ code, message: finding, fix: mend }: Finding, stanza: reado
     const share = administrator.includes(' --recovery ') ? 'recovery share' : 'share';
     return [
       ...head,
-      ...wrapLines(`Each custodian, once, on their own machine. It asks for the ${share}, hidden:`, 80, indent),
+      ...wrapLines(`Each custodian runs this once on their own machine, and enters their ${share} at a hidden prompt:`, 80, indent),
       ...commandLines(custodian, indent),
-      ...wrapLines('Then you, with the files that they hand in:', 80, indent),
+      ...wrapLines('Then merge the claim files that they send you:', 80, indent),
       ...commandLines(administrator, indent),
     ];
   }

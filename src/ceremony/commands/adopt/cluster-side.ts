@@ -50,18 +50,18 @@ export async function requireRights(
   const rules = neededRules(wanted, makesLogin ? needs.role : undefined);
   const missing = await missingRules(session.inNamespace(''), rules, { reading: check || limited, signal });
   if (missing.length === 0) return;
-  output.say('This login lacks:');
+  output.say('Your token lacks these capabilities:');
   for (const [path, ...lacks] of missing) output.say(`  ${lacks.join(', ')} on ${path}`);
   output.say();
-  output.say('Somebody with more rights can run this command, or give your login this policy:');
+  output.say('Ask an administrator to run this command, or to grant you this policy:');
   output.say();
   for (const line of policyText([...rules, ...PEER_RULES])
     .trimEnd()
     .split('\n'))
     output.say(line);
   output.say();
-  throw new QuorateError('denied', 'this login may not set up what ceremonies need; nothing was changed', {
-    hint: `The policy above is enough: ${serverCli()} policy write quorate-adopt FILE.`,
+  throw new QuorateError('denied', 'your token is not allowed to set up the cluster for ceremonies; nothing was changed', {
+    hint: `Save the policy above to a file, and create it with: ${serverCli()} policy write quorate-adopt FILE.`,
   });
 }
 
@@ -95,8 +95,8 @@ async function leader({ peers }: ConnectedCluster, signal: AbortSignal): Promise
   const active = surveys.filter(({ state }) => state === 'active');
   const [only] = active;
   if (only !== undefined && active.length === 1) return only.peer;
-  throw new QuorateError('not-ready', active.length === 0 ? 'no peer leads' : 'several peers say that they lead', {
-    hint: 'Is an address that of a load balancer? Else an election is under way: run this again.',
+  throw new QuorateError('not-ready', active.length === 0 ? 'the cluster has no active node' : 'several peers report that they are the active node', {
+    hint: 'Check that no address is a load balancer. If a leader election is in progress, run the command again.',
   });
 }
 
@@ -110,16 +110,16 @@ async function askAuditFile(
   if (!context.prompts.interactive) {
     // No path is guessed: a server that cannot write its only audit device refuses every request.
     context.output.warn(
-      'no audit device is created: give --audit-file with a path that every server can write, or stdout',
+      'no audit device will be enabled: give --audit-file with a path that every server can write, or stdout',
     );
     return undefined;
   }
   context.output.say(
-    'The cluster has no audit device. Every server must be able to write the file, or it cannot lead.',
+    'The cluster has no audit device. A server that cannot write the log file cannot become active.',
   );
-  const file = await context.prompts.text('Where shall the servers write their audit log? (- for none)', {
+  const file = await context.prompts.text('Path of the audit log on the servers (- for none)', {
     initial: AUDIT_FILES.vault,
-    check: (text) => text === '-' || text === 'stdout' || text.startsWith('/') || 'An absolute path, stdout, or -',
+    check: (text) => text === '-' || text === 'stdout' || text.startsWith('/') || 'Enter an absolute path, stdout, or -',
   });
   return file === '-' ? undefined : file;
 }
@@ -134,7 +134,7 @@ async function compare(
   } catch (error) {
     if (!isQuorateError(error, 'preflight-failed')) throw error;
     throw new QuorateError('preflight-failed', error.message, {
-      hint: `Ceremonies need that place. A KV store of version 1 is brought to 2 by \`${serverCli()} kv enable-versioning quorate\`; anything else has to move: ${serverCli()} secrets move, or ${serverCli()} auth move.`,
+      hint: `Ceremonies need that path. Upgrade a KV version 1 mount with \`${serverCli()} kv enable-versioning quorate\`; move any other mount with ${serverCli()} secrets move or ${serverCli()} auth move.`,
     });
   }
 }

@@ -17,10 +17,10 @@ import { serverCli } from '../../../vault/server-cli.ts';
 const CHART_SELECTOR = 'app.kubernetes.io/name in (vault,openbao)';
 
 export const kubernetesOptions = {
-  'kube-namespace': { value: 'NAME', description: 'the Kubernetes namespace of its pods, which kubectl reaches' },
+  'kube-namespace': { value: 'NAME', description: "the Kubernetes namespace of the cluster's pods (uses kubectl)" },
   'kube-context': { value: 'NAME', description: "kubectl's context (default: the current one)" },
-  'kube-selector': { value: 'LABELS', description: "the labels of its pods (default: the Helm charts')" },
-  'accept-plaintext': { description: 'accept pods without TLS: Kubernetes then sees shares and tokens' },
+  'kube-selector': { value: 'LABELS', description: "the pods' label selector (default: the Helm charts' labels)" },
+  'accept-plaintext': { description: 'accept pods without TLS: Kubernetes can then read shares and tokens' },
 } as const;
 
 export interface KubernetesValues {
@@ -62,7 +62,7 @@ export async function readKubernetesOptions(
   }
   if ([namespace, context, selector].some((value) => value !== undefined && isTokenLike(value))) {
     throw new QuorateError('usage', 'a Kubernetes option looks like a token, and is not shown', {
-      hint: 'If it is a token, treat it as compromised: it is in the history of your shell.',
+      hint: 'If it is a token, treat it as compromised: it is in your shell history.',
     });
   }
   return result.output;
@@ -84,7 +84,7 @@ export async function checkPods(
   }
   const { nodes } = await readNodes(session, signal);
   if (nodes.length === 0 && (await session.peer.leader({ signal })).haEnabled) {
-    output.warn("this token may not list the cluster's members: not checked that every member is one of the pods");
+    output.warn("cannot check that every cluster member is one of the pods: this token may not list the members");
   }
   if (nodes.length <= pods.length) return;
   const isPod = (host: string): boolean => pods.some(({ name }) => name === host.split('.')[0]);

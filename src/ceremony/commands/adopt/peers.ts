@@ -47,12 +47,12 @@ export async function findPeers(
       peers: [peer],
     });
     const [only] = cluster.peers;
-    if (only === undefined) throw new QuorateError('bug', 'a cluster without peers');
+    if (only === undefined) throw new QuorateError('bug', 'the cluster has no peers');
     return askPeer(only, session, seal.clusterId, signal);
   };
   const ask = async (place: Place): Promise<Answer & { readonly place: Place }> => {
     if (secure && place.address.startsWith('http://')) {
-      return { usable: false, wrongName: false, why: 'it is no https, and the token would be sent in clear', place };
+      return { usable: false, wrongName: false, why: 'the address is not HTTPS, so the token would be sent in plaintext', place };
     }
     const answer = await askAt(place);
     if (answer.usable || !answer.wrongName) return { ...answer, place };
@@ -67,13 +67,13 @@ export async function findPeers(
 
   const places = described.peers.map(({ name: _, ...place }): Place => place);
   const sure = existing !== undefined || (explicit && places.length > 1);
-  const { found, lost, refused } = await output.progress('Asking every peer', () =>
+  const { found, lost, refused } = await output.progress('Contacting every peer', () =>
     locate(nodes, { given: sure ? places : [], seed: sure ? [] : places }, ask),
   );
   for (const { address, why } of refused) output.warn(`${address}: ${why}`);
   if (found.length === 0 && nodes.length === 0) {
-    throw new QuorateError('server-unreachable', 'nobody says where the peers of this cluster are', {
-      hint: 'Give the address of each by --address, never a load balancer’s; or log in with a policy that may read sys/ha-status and sys/storage/raft/configuration.',
+    throw new QuorateError('server-unreachable', "cannot discover the addresses of the cluster's peers", {
+      hint: 'Give each peer’s own address (not a load balancer’s) with --address, or log in with a policy that can read sys/ha-status and sys/storage/raft/configuration.',
     });
   }
   const listed = new Set(existing?.peers.map(({ address }) => address));
@@ -97,7 +97,7 @@ export async function findPeers(
   }
   output.warn(
     nodes.length === 0
-      ? 'this login may not list the peers: quorate.yaml gets those that were named'
+      ? 'this token may not list the peers: only the addresses that you gave are added to quorate.yaml'
       : 'peers that are sealed or down are not listed: add them with --address',
   );
   return { added, lost: [] };
@@ -115,13 +115,13 @@ async function askForLost(
     const hints = lost.map(({ node }) => likely(node) ?? `https://${hostOf(node.clusterAddress)}:8200`);
     throw new QuorateError(
       'server-unreachable',
-      `peers that cannot be asked from here: ${lost.map(({ node, why }) => `${node.name} (${why})`).join('; ')}`,
+      `peers unreachable from this machine: ${lost.map(({ node, why }) => `${node.name} (${why})`).join('; ')}`,
       { hint: `Give the addresses of all peers as this machine reaches them, such as --address ${hints[0] ?? ''}.` },
     );
   }
   const found: Located[] = [];
   for (const { node, why } of lost) {
-    output.say(`${node.name} cannot be asked: ${why}. Its peers reach it at ${node.clusterAddress}.`);
+    output.say(`${node.name} is unreachable: ${why}. Its cluster address is ${node.clusterAddress}.`);
     const address = await askUntil(
       prompts,
       ask,
@@ -136,7 +136,7 @@ async function askForLost(
 
 /** Storage other than Raft lists only who is unsealed. */
 async function askForMore({ prompts, output }: Context, known: readonly Located[], ask: Ask): Promise<Located[]> {
-  output.say(`Found: ${known.map(({ name }) => name).join(', ')}. This storage does not list peers that are sealed.`);
+  output.say(`Found: ${known.map(({ name }) => name).join(', ')}. This storage backend does not list sealed peers.`);
   const found: Located[] = [];
   for (;;) {
     const place = await askUntil(prompts, ask, output, 'Address of another peer (- for no more)', '-');
@@ -158,11 +158,11 @@ async function askUntil(
     if (text === '-') return undefined;
     const answer = await ask({ address: text.replace(/\/+$/, '') });
     if (answer.usable) return answer.place;
-    output.say(`That is not it: ${answer.why}.`);
+    output.say(`Cannot use that address: ${answer.why}.`);
   }
 }
 
 const isAddress = (text: string): true | string =>
   text === '-' ||
   /^(https?:\/\/|unix:\/\/\/)[^\s?#@]+$/.test(text) ||
-  'An address such as https://vault-2.example:8200, or -';
+  'Enter an address such as https://vault-2.example:8200, or -';

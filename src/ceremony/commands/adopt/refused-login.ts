@@ -36,11 +36,11 @@ export async function findRefusedLogin(
   const reply = await session.inNamespace('').request('GET', `${path}/role-id`, undefined, { signal });
   const { role_id: there } = payloadOf(reply);
   if (reply.status === 200 && there !== roleId) {
-    output.warn('the role-id in quorate.yaml is refused. The ceremony role has this:');
+    output.warn('the cluster rejects the role-id in quorate.yaml. The ceremony role has this role ID:');
     output.say(`  ${String(there)}`);
-    output.say('Put it into quorate.yaml and run this again, unless you use a role of your own.');
+    output.say('Put it in quorate.yaml and run the command again, unless you use a custom role.');
     return undefined;
   }
-  output.warn('the ceremony login in quorate.yaml is refused, and has to be replaced');
+  output.warn('the cluster rejects the ceremony AppRole credentials in quorate.yaml; they must be replaced');
   return { roleId, secretIdFile };
 }

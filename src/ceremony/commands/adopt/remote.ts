@@ -59,7 +59,7 @@ export async function addRemoteNeeds(
   ];
   const isAttached = makesLogin || (isCeremonyRole && current.length > 0);
   const advice = [
-    ...(isAttached ? [] : [`The login that runs ceremonies needs the policy ${REMOTE_POLICY}.`]),
+    ...(isAttached ? [] : [`Attach the policy ${REMOTE_POLICY} to the role or user that runs ceremonies.`]),
     'Remote custodians enroll with --ssh-key and --pgp-key. Keep their OpenPGP public keys in keys/ beside quorate.yaml.',
   ];
   return { needs: { ...needs, common, login }, advice: ['', ...advice.flatMap((line) => wrapLines(line, 80, ''))] };

@@ -42,8 +42,8 @@ export async function findSubject(context: Context, values: SubjectValues): Prom
   const config = existsSync(unwritten.file) ? await context.config() : undefined;
   const kubernetes = await readKubernetesOptions(context, values);
   if (config !== undefined && (address ?? kubernetes) !== undefined && name === undefined) {
-    const where = kubernetes === undefined ? 'answers at --address' : 'runs in these pods';
-    throw new QuorateError('usage', `quorate.yaml is there already: which cluster is it that ${where}?`, {
+    const where = kubernetes === undefined ? 'at --address' : 'in these pods';
+    throw new QuorateError('usage', `quorate.yaml already exists, so the cluster ${where} must be named`, {
       hint: `Name it with --cluster: ${Object.keys(config.clusters).join(', ')}, or a new name to add another one.`,
     });
   }
@@ -74,12 +74,12 @@ function assertOnlyPods(
 ): void {
   if (values.address !== undefined || values.pin !== undefined) {
     throw new QuorateError('usage', '--address and --pin do not apply to a cluster in Kubernetes', {
-      hint: 'Leave them out: kubectl finds the pods, and --ca names their CA.',
+      hint: "Remove these options: kubectl finds the pods, and --ca gives their CA certificate.",
     });
   }
   if (values.ca !== undefined && pods['accept-plaintext'] === true) {
     throw new QuorateError('usage', '--ca does not apply to pods without TLS', {
-      hint: 'If the pods have TLS, leave out accept-plaintext.',
+      hint: 'If the pods use TLS, remove accept-plaintext.',
     });
   }
   if (existing === undefined) return;
@@ -91,17 +91,17 @@ function assertOnlyPods(
   ];
   if (isDeepStrictEqual(locate(pods), locate(existing.cluster.kubernetes))) return;
   throw new QuorateError('usage', `the Kubernetes options differ from the entry of ${existing.name} in quorate.yaml`, {
-    hint: 'Leave the options out, edit the entry, or give --cluster with a new name.',
+    hint: 'Remove the options, edit the entry, or give --cluster with a new name.',
   });
 }
 
 async function askAddress(context: Context, given: ClusterChoice): Promise<ClusterConfig> {
   if (!context.prompts.interactive) {
-    throw new QuorateError('cluster-unknown', 'nothing says which cluster is meant', {
-      hint: 'Set VAULT_ADDR or BAO_ADDR as for vault and bao, or give --address https://vault-1.example:8200, or --kube-namespace NAME.',
+    throw new QuorateError('cluster-unknown', 'no cluster is specified', {
+      hint: 'Set VAULT_ADDR or BAO_ADDR, or give --address https://vault-1.example:8200, or --kube-namespace NAME.',
     });
   }
-  const address = await context.prompts.text('Address of one of its servers, such as https://vault-1.example:8200');
+  const address = await context.prompts.text('Address of a server in the cluster, such as https://vault-1.example:8200');
   const described = address === '' ? undefined : (await context.unwritten()).servers({ ...given, address });
   if (described === undefined) throw new QuorateError('cancelled', 'no address was given; nothing was changed');
   return described;
@@ -143,8 +143,8 @@ export async function logInAsAdministrator(
       const { session } = await context.login(open.peer, instead).catch(explainRefusal);
       return { session, peers: cluster.peers, seal, limited: true };
     }
-    throw new QuorateError('token-missing', 'adopting a cluster takes a login of its administrator', {
-      hint: `Log in with ${serverCli()} login, or give --login userpass,username=NAME. ${cliVariable('TOKEN')} counts too.`,
+    throw new QuorateError('token-missing', "adopting a cluster requires an administrator's token", {
+      hint: `Log in with ${serverCli()} login, set ${cliVariable('TOKEN')}, or give --login userpass,username=NAME.`,
     });
   }
 }
@@ -152,7 +152,7 @@ export async function logInAsAdministrator(
 function explainRefusal(error: unknown): never {
   if (!isQuorateError(error, 'denied')) throw error;
   throw new QuorateError('denied', error.message, {
-    hint: `The ceremony role was deleted, or its secret id has expired. Log in as an administrator (${serverCli()} login), and run quorate adopt to create it again.`,
+    hint: `The ceremony role was deleted, or its secret ID has expired. Log in as an administrator (${serverCli()} login), and run quorate adopt to create it again.`,
   });
 }
 
@@ -165,12 +165,12 @@ function notOpen(surveys: Surveys): QuorateError {
     });
   }
   if (surveys.some(({ state }) => state === 'uninitialised')) {
-    return new QuorateError('not-initialised', 'this server has no cluster yet', {
-      hint: 'quorate ceremony new init writes the script of an initialisation, which sets up all that ceremonies need.',
+    return new QuorateError('not-initialised', 'the server is not initialised', {
+      hint: 'Run `quorate ceremony new init` to create an init script, which also sets the cluster up for ceremonies.',
     });
   }
   const fault = surveys.find((one) => one.fault !== undefined)?.fault;
-  const { code = 'server-unreachable', message = 'no server answers', hint } = fault ?? {};
+  const { code = 'server-unreachable', message = 'no server responds', hint } = fault ?? {};
   return new QuorateError(code, message, defined({ hint }));
 }
 

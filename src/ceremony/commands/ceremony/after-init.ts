@@ -41,7 +41,7 @@ export async function afterInit(
   if (free) await copyFile(made, place, constants.COPYFILE_EXCL);
   else if (place !== undefined && !(await knowsShares(place, made))) {
     const [kept, fresh] = [shownPath(context.cwd, place), shownPath(context.cwd, made)];
-    context.output.warn(`${kept} stays. It is of other shares and refuses the new ones: put ${fresh} in its place`);
+    context.output.warn(`${kept} was not replaced. It lists different shares and rejects the new ones: replace it with ${fresh}`);
   }
 
   const login = (script as InitScript)['ceremony-login'];

@@ -14,20 +14,20 @@ import { isErrorFinding } from '../../../core/finding.ts';
 
 /** `quorate ceremony check`: every fault of a script at once, and the numbered steps that `run` will take. */
 export const command = defineCommand({
-  arguments: [{ name: 'SCRIPT', description: 'the script' }],
+  arguments: [{ name: 'SCRIPT', description: 'the ceremony script' }],
   options: {
-    live: { description: 'also compare it with the real cluster; changes nothing there' },
+    live: { description: 'also run read-only checks against the cluster' },
     remote: { description: 'with --live: also check that custodians can take part from their own machines' },
   },
   examples: [
-    { command: 'quorate ceremony check ceremonies/init.yaml', text: 'the script and the keys that it names' },
+    { command: 'quorate ceremony check ceremonies/init.yaml', text: 'checks the script and its public keys' },
     {
       command: 'quorate ceremony check ceremonies/init.yaml --live',
-      text: 'and the cluster; do this before people are gathered',
+      text: 'also checks the cluster; do this before the custodians meet',
     },
     {
       command: 'quorate ceremony check drill.yaml --live --remote',
-      text: 'and whether remote custodians can sign and get tickets',
+      text: 'also checks that remote custodians can sign and get tickets',
     },
   ],
   async run(context, values, [file = '']) {
@@ -74,10 +74,10 @@ export const command = defineCommand({
         ...wrapLines(words, 80, '  '),
         ...findingLines(all, context.output.paint),
         '',
-        'What will happen',
+        'Steps',
         ...stepLines(steps, script),
         '',
-        `${failed === 0 ? 'No fault' : counted(failed, 'fault', 'faults')}.${values.live === true ? '' : ' The cluster was not looked at: --live does.'} Nothing was changed.`,
+        `${failed === 0 ? 'No problems' : counted(failed, 'problem', 'problems')}.${values.live === true ? '' : ' The cluster was not checked (use --live).'} Nothing was changed.`,
       ],
     );
     return failed === 0 ? EXIT.done : EXIT.refused;
@@ -89,7 +89,7 @@ function findingLines(findings: readonly Finding[], paint: Paint): string[] {
   const marks = { ok: paint.good('ok  '), note: paint.warn('note'), error: paint.bad('FAIL') };
   return [
     '',
-    'Before anyone is asked',
+    'Preflight checks',
     ...findings.flatMap(({ severity, code, message, fix }) => [
       ...hangingLines(
         `  ${marks[severity]}  `,

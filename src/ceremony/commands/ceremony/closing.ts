@@ -46,7 +46,7 @@ export function closingLines(
   const place = shownPath(process.cwd(), folder);
   return [
     '',
-    'Complete. Read the end of the record aloud, and compare:',
+    'Complete. Read the final hash of the record aloud, and compare:',
     `  ${head}`,
     ...wrapLines(digestWords(head).join(' '), 80, '  '),
     '',
@@ -58,12 +58,12 @@ export function closingLines(
     '',
     ...(signers.length === 0
       ? wrapLines(
-          'Nobody can sign it: it names nobody, and nobody gave a share. A script names who takes part, and where there is none --as names who runs it.',
+          'The record cannot be signed: it names no participant, and no share was submitted. To name participants, list them in the script, or use --as when there is no script.',
           80,
           '',
         )
       : [
-          ...wrapLines(`Everybody signs, under their own name (${signers.join(', ')}):`, 80, ''),
+          ...wrapLines(`Each participant signs under their own name (${signers.join(', ')}):`, 80, ''),
           `  quorate ceremony sign ${place} \\`,
           `    --key ~/.ssh/id_ed25519 --as ${JSON.stringify(signers[0])}`,
           'With a key from quorate custodian init, leave out both options.',
@@ -73,7 +73,7 @@ export function closingLines(
 
 /** Whoever leaves their share in the folder has none on the day it is needed. */
 function issuedLine(place: string, { folder, state }: IssuedSet): string {
-  const what = state === 'void' ? 'void: these open nothing' : 'each custodian takes theirs: nothing else holds it';
+  const what = state === 'void' ? 'discarded: these shares are not valid' : 'each custodian must keep their file, unless ceremony join stored it';
   return `  shares  ${place}/${folder}/\n          (${what})`;
 }
 

@@ -92,8 +92,8 @@ export async function conduct(context: Context, options: ConductOptions): Promis
     const waiting = await undecided(records, options.loaded.script);
     if (waiting !== undefined) {
       const place = shownPath(context.cwd, waiting.folder);
-      const what = `${place} is not finished. Which shares are valid may be known there alone, and in no roster`;
-      context.output.warn(`${what}: rather resume it, with quorate ceremony resume ${place}`);
+      const what = `the ceremony in ${place} is unfinished, and may be the only record of which shares are valid`;
+      context.output.warn(`${what}. Consider resuming it instead: quorate ceremony resume ${place}`);
     }
     const outcome = await startCeremony(options.loaded, setting, {
       records,
@@ -114,7 +114,7 @@ export async function conduct(context: Context, options: ConductOptions): Promis
       context.output.say();
       const place = shownPath(context.cwd, folder);
       context.output.say(`record  ${place}`);
-      context.output.say('        go on with:');
+      context.output.say('        resume with:');
       const away = values.remote === undefined ? '' : ` --remote ${values.remote}`;
       context.output.say(`        quorate ceremony resume ${place}${away}`);
     }
@@ -134,8 +134,8 @@ function minutes(text: string): number {
 function refuseWithoutPeople({ prompts }: Context, { loaded, resume }: ConductOptions): void {
   const [act] = loaded.script.people;
   if (prompts.interactive || act === undefined || resume !== undefined) return;
-  throw new QuorateError('terminal-needed', `the script has people do something before the step ${act.before}`, {
-    hint: 'Nothing was sent. Run it at a terminal, or without its entry people.',
+  throw new QuorateError('terminal-needed', `the script has a manual step before the step ${act.before}, which needs a terminal`, {
+    hint: 'Nothing was sent. Run it at a terminal, or remove the "people" entry from the script.',
   });
 }
 
@@ -159,7 +159,7 @@ async function openExchange(
 /** Revokes the login of a command, and says what could not be. */
 export async function endLogin({ output }: Pick<Context, 'output'>, held: Pick<CeremonyLogin, 'end'>): Promise<void> {
   for (const left of await held.end()) {
-    output.say(`The token of the ceremony login may live until it expires: accessor ${left}`);
+    output.say(`The ceremony's token may stay valid until it expires: accessor ${left}`);
   }
 }
 

@@ -73,16 +73,16 @@ export class Exchange implements RemoteCustodians {
     if (isFirst) {
       row('', 'send it to each custodian, who runs on their own machine:');
       row('', 'quorate ceremony join INVITATION');
-    } else if (this.#broadcast.isInMailbox) row('', 'every open join fetches it from the cluster');
+    } else if (this.#broadcast.isInMailbox) row('', 'each running "ceremony join" fetches it from the cluster');
     else row('', `send it to each custodian who cannot read ${folder}`);
     row('words', invitationWords(invitation).join(' '), (line) => output.paint.strong(line));
     if (isFirst) {
-      row('', 'they see the same words; compare them on the telephone');
+      row('', 'each custodian must see the same words; compare them by telephone');
       row(
         'receipts',
-        `those that do not arrive by themselves: put them into ${folder}, or paste them here (not shown)`,
+        `if one does not arrive automatically, put it in ${folder} or paste it here (hidden)`,
       );
-      row('', '"stop" when nobody else will hand one in');
+      row('', 'type "stop" if no more receipts will arrive');
     }
     output.say();
   }
@@ -98,8 +98,8 @@ export class Exchange implements RemoteCustodians {
     if (line !== undefined) this.#quietSince = Date.now();
     if (found !== undefined) return found;
     if (longestWaitMs > 0 && Date.now() - this.#quietSince > longestWaitMs) {
-      throw new QuorateError('deadline-passed', 'nobody has handed in a receipt for too long', {
-        hint: 'Resume the ceremony when custodians are there. The limit: policy.longest-wait-minutes, or --longest-wait.',
+      throw new QuorateError('deadline-passed', 'timed out waiting for a receipt from a custodian', {
+        hint: 'Resume the ceremony when the custodians are available. To wait longer, set policy.longest-wait-minutes or --longest-wait.',
       });
     }
     if (line === undefined || line === null) return line;

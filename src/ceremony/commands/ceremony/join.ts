@@ -10,28 +10,28 @@ export const command = defineCommand({
     {
       name: 'INVITATION',
       optional: true,
-      description: 'the file that the administrator sent, or the shared folder; without it, pasted',
+      description: 'the invitation file, or the shared folder (default: paste the invitation)',
     },
   ],
   options: {
-    'as': { value: 'NAME', description: 'your name in the roster (default: the name that it has for your key)' },
+    'as': { value: 'NAME', description: 'your name in the roster (default: the name listed for your key)' },
     'key': {
       value: 'FILE',
       description:
-        'your SSH key, private or in ssh-agent, which signs the receipts (default: the key from custodian init)',
+        'the SSH key that signs your receipts, private or in ssh-agent (default: your custodian key)',
     },
     'share-file': { value: 'FILE', description: 'your share in a 0600 file or as a PGP message, if it is not stored' },
     'ticket': { value: 'FILE', description: 'a ticket from custodian ticket, if the invitation has none for you' },
-    'once': { description: 'answer this invitation, print the receipt and exit, as without a terminal' },
+    'once': { description: 'answer one invitation, print the receipt and exit (default without a terminal)' },
     'share-fd': { value: 'N', description: 'read the share from a file descriptor; implies --once' },
-    'words': { value: 'WORDS', description: 'the words that the administrator reads; implies --once' },
-    'receipt': { value: 'FILE', description: 'where the receipt goes; implies --once' },
-    'keep': { value: 'FILE', description: 'where a copy of your new share goes, encrypted to you; implies --once' },
+    'words': { value: 'WORDS', description: 'the verification words that the administrator reads; implies --once' },
+    'receipt': { value: 'FILE', description: 'write the receipt to this file; implies --once' },
+    'keep': { value: 'FILE', description: 'write your new share, encrypted to you, to this file; implies --once' },
   },
   examples: [
     {
       command: 'quorate ceremony join 2-collect-1f2e77ab.invitation',
-      text: 'stays open until the ceremony ends; the same command rejoins',
+      text: 'runs until the ceremony ends; run it again to rejoin',
     },
     { command: 'quorate ceremony join /mnt/handover', text: 'waits for the invitation in a shared folder' },
     {
@@ -41,7 +41,7 @@ export const command = defineCommand({
   ],
   async run(context, values, [file]) {
     if (values['share-file'] !== undefined && values['share-fd'] !== undefined) {
-      throw new QuorateError('usage', '--share-file and --share-fd exclude each other');
+      throw new QuorateError('usage', '--share-file and --share-fd cannot be used together');
     }
     await warnOfSwap(context);
     const { join } = await import('./joining/start.ts');

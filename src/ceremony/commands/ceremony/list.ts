@@ -4,7 +4,7 @@ import { defineCommand } from '../../../cli/command.ts';
 /** `quorate ceremony list`: the kinds of ceremony. */
 export const command = defineCommand({
   options: {},
-  examples: [{ command: 'quorate ceremony list', text: 'what can be run' }],
+  examples: [{ command: 'quorate ceremony list', text: 'lists the kinds of ceremony' }],
   async run({ output }) {
     const { kindSummaries } = await import('../../kinds.ts');
     const kinds = kindSummaries();

@@ -7,13 +7,13 @@ const TICKET_SETUP = 'remote-custodians';
 
 /** `quorate ceremony new KIND`: the shipped script of a kind, to edit. */
 export const command = defineCommand({
-  arguments: [{ name: 'KIND', description: 'a kind that `quorate ceremony list` names, or remote-custodians' }],
+  arguments: [{ name: 'KIND', description: 'a kind from `quorate ceremony list`, or remote-custodians' }],
   options: {
-    output: { value: 'FILE', short: 'o', description: 'write it here (default: KIND.yaml); nothing is overwritten' },
+    output: { value: 'FILE', short: 'o', description: 'the new file (default: KIND.yaml); never overwrites' },
   },
   examples: [
-    { command: 'quorate ceremony new init', text: 'writes init.yaml, commented, to edit and review' },
-    { command: 'quorate ceremony new unseal -o ceremonies/unseal.yaml', text: 'into another file' },
+    { command: 'quorate ceremony new init', text: 'writes a commented init.yaml to edit and review' },
+    { command: 'quorate ceremony new unseal -o ceremonies/unseal.yaml', text: 'writes to another file' },
     {
       command: 'quorate ceremony new remote-custodians',
       text: 'a root token plan that sets up tickets on an existing cluster',
@@ -32,7 +32,7 @@ export const command = defineCommand({
     context.output.result({ file }, () => [
       file,
       '',
-      'Put in your people and their key fingerprints, have it reviewed, then:',
+      'Add your participants and their key fingerprints, get it reviewed, then run:',
       `  quorate ceremony check ${file} --live`,
     ]);
     return undefined;

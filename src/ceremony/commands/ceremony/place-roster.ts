@@ -33,6 +33,6 @@ export async function placeRoster(
   const what = `generation ${next.generation}: review it, sign it, commit it`;
   const [kept, fresh] = [shownPath(cwd, place), shownPath(cwd, made)];
   output.say(
-    takesItsPlace ? `roster  ${kept}   (${what})` : `roster  ${fresh}   (${what}; ${kept} is newer and stays)`,
+    takesItsPlace ? `roster  ${kept}   (${what})` : `roster  ${fresh}   (${what}; ${kept} is newer and was kept)`,
   );
 }

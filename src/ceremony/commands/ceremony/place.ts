@@ -55,7 +55,7 @@ export function refuseOtherNamespace(cluster: ConnectedCluster, namespace: strin
   if (cluster.namespace === undefined || cluster.namespace === namespace) return;
   const script = namespace === undefined ? 'the cluster itself' : `the namespace ${namespace}`;
   throw new QuorateError('usage', `the script is for ${script}, not for the namespace ${cluster.namespace}`, {
-    hint: 'Leave --namespace out, and unset BAO_NAMESPACE and VAULT_NAMESPACE, or take another script.',
+    hint: 'Remove --namespace and unset BAO_NAMESPACE and VAULT_NAMESPACE, or use another script.',
   });
 }
 

@@ -6,13 +6,13 @@ import { defineCommand } from '../../../cli/command.ts';
 /** `quorate ceremony records`: what was begun here, how it ended, and how to go on with it. */
 export const command = defineCommand({
   options: {
-    records: { value: 'DIR', description: 'where the records are (default: as quorate.yaml says, else ./records)' },
-    unfinished: { description: 'only those that can be resumed' },
-    prune: { description: 'remove the records of attempts in which nothing happened' },
+    records: { value: 'DIR', description: 'the records folder (default: from quorate.yaml, else ./records)' },
+    unfinished: { description: 'list only ceremonies that can be resumed' },
+    prune: { description: 'delete the records of attempts that changed nothing' },
   },
   examples: [
-    { command: 'quorate ceremony records', text: 'newest first, with the command that goes on with an unfinished one' },
-    { command: 'quorate ceremony records --unfinished --format json', text: 'for a script' },
+    { command: 'quorate ceremony records', text: 'newest first, with the command to resume each unfinished ceremony' },
+    { command: 'quorate ceremony records --unfinished --format json', text: 'machine-readable output' },
   ],
   async run(context, values) {
     const [{ listAttempts, removeIfNothing }, { classifyUnseal }, { recordsFolder }] = await Promise.all([

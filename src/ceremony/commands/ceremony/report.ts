@@ -9,18 +9,18 @@ export const command = defineCommand({
     output: {
       value: 'FILE',
       short: 'o',
-      description: 'where to write the page; without it, it goes to standard output',
+      description: 'write the HTML report to this file (default: standard output)',
     },
   },
   examples: [
     {
       command: 'quorate ceremony report records/2027-01-12-unseal-19fe --output unseal.html',
-      text: 'one HTML page for people, to read anywhere and to print',
+      text: 'writes a self-contained, printable HTML page',
     },
   ],
   async run({ cwd, output }, values, [record]) {
     if (record === undefined) {
-      throw new QuorateError('usage', 'which record?', { hint: "Name the ceremony's folder." });
+      throw new QuorateError('usage', 'no record was specified', { hint: "Pass the ceremony's folder." });
     }
     const [{ locateRecord }, { readSoundRecord }, { renderReport }] = await Promise.all([
       import('../../record/folder.ts'),

@@ -15,7 +15,7 @@ export const command = defineCommand({
     ...loginOption,
     'longest-wait': acceptOptions['longest-wait'],
     ...remoteOption,
-    'script-folder': { value: 'DIR', description: 'where the files are that the script names, if it was moved since' },
+    'script-folder': { value: 'DIR', description: "the folder with the files that the script refers to, if it has moved" },
   },
   examples: [
     {

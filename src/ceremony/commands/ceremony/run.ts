@@ -6,18 +6,18 @@ import { shareOptions } from '../share-sources.ts';
 
 /** `quorate ceremony run`: a reviewed script, with the people at this terminal. */
 export const command = defineCommand({
-  arguments: [{ name: 'SCRIPT', description: 'the script' }],
+  arguments: [{ name: 'SCRIPT', description: 'the ceremony script' }],
   options: {
     ...shareOptions,
-    records: { value: 'DIR', description: 'where the record goes (default: as quorate.yaml says, else ./records)' },
+    records: { value: 'DIR', description: 'the records folder (default: from quorate.yaml, else ./records)' },
     ...acceptOptions,
     ...remoteOption,
   },
   examples: [
-    { command: 'quorate ceremony run ceremonies/init.yaml', text: 'prints each step as it comes to it' },
+    { command: 'quorate ceremony run ceremonies/init.yaml', text: 'runs the script, and prints each step' },
     {
       command: 'quorate ceremony run init.yaml --accept clock --reason "NTP is down, clocks compared by eye"',
-      text: 'in an emergency: a failing check is accepted, and the record says why',
+      text: 'in an emergency: accepts a failed check, and records the reason',
     },
   ],
   async run(context, values, [file = '']) {

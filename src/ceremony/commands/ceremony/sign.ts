@@ -15,7 +15,7 @@ export const command = defineCommand({
     ...signerOptions,
     disagree: {
       value: 'REASON',
-      description: 'sign a statement that you do not agree, and why, in place of the record',
+      description: 'sign a statement of disagreement, with this reason, instead of the record',
     },
   },
   examples: [
@@ -27,12 +27,12 @@ export const command = defineCommand({
     {
       command:
         'quorate ceremony sign records/2027-01-12-unseal-19fe --key ~/.ssh/id_ed25519 --as "Dana Example" --disagree "bag 0417 was open"',
-      text: 'put on record that you do not agree',
+      text: 'record your disagreement',
     },
   ],
   async run(context, values, [record]) {
     const example = 'quorate ceremony sign RECORD --key ~/.ssh/id_ed25519 --as "Dana Example"';
-    if (record === undefined) throw new QuorateError('usage', 'signing needs RECORD', { hint: example });
+    if (record === undefined) throw new QuorateError('usage', 'no record was specified', { hint: example });
     const signer = await chooseSigner(
       context,
       values,
@@ -44,11 +44,11 @@ export const command = defineCommand({
     const { head, lines } = await readSoundRecord(place.record);
     output.say(`${place.record}: ${lines.length} events, head ${head}`);
     for (const line of wrapLines(digestWords(head).join(' '), 80, '  ')) output.say(line);
-    output.say('Compare these with what was read aloud before you unlock or touch your key.');
+    output.say('Compare the hash with the one read aloud before you unlock or touch your key.');
     const signed = await signRecord({ place, ...signer, disagree: values.disagree, signal });
     if (signed.contradicts !== undefined) {
       output.warn(
-        `${signed.contradicts} still says that you agree. Delete it, there and in every copy: with it alone the record would pass`,
+        `${signed.contradicts} still states that you agree. Delete it from every copy of the record: a copy with only that signature would pass verification`,
       );
     }
     output.result(signed, () => [

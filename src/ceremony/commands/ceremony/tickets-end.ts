@@ -29,11 +29,11 @@ export async function endTicketsOf(
     const ended = await withLogin(setting, await clusterLeader(setting), (session) =>
       endTickets(ticketLoginOf(session.inNamespace(home), folder), opened.id),
     );
-    if (ended) output.say('The tickets of this ceremony are ended.');
+    if (ended) output.say("This ceremony's tickets are revoked.");
   } catch (error) {
     if (!isQuorateError(error)) throw error;
     if (!had) return;
-    output.say(`The tickets of this ceremony could not be ended: ${error.message}. They expire by themselves.`);
+    output.say(`This ceremony's tickets could not be revoked: ${error.message}. They will expire automatically.`);
   }
 }
 
@@ -50,11 +50,11 @@ export async function revokeEnclosedTickets(
     const left = await revokeAtAnyPeer(setting, accessors);
     if (left.length > 0) {
       const hours = TICKET_TTL_SECONDS / 3600;
-      output.warn(`these tickets may work until they expire, within ${hours} hours. Accessors: ${left.join(' ')}`);
+      output.warn(`these tickets may stay valid until they expire, within ${hours} hours. Accessors: ${left.join(' ')}`);
     } else if (accessors.length > 0) output.say("The custodians' tickets are revoked.");
   } catch (error) {
     assertFault(error);
-    output.warn(`the custodians' tickets may work until they expire: ${error.message}`);
+    output.warn(`the custodians' tickets may stay valid until they expire: ${error.message}`);
   }
 }
 

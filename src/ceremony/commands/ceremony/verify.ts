@@ -32,7 +32,7 @@ function verificationLines(verification: Verification, paint: Paint): readonly s
     note: (text) => paint.dim(text),
   };
   const lines: string[] = [];
-  if (verification.rehearsal) lines.push(paint.warn('REHEARSAL: this proves nothing about a real cluster'), '');
+  if (verification.rehearsal) lines.push(paint.warn('REHEARSAL: this record is not evidence about a real cluster'), '');
   const { ceremony } = verification;
   if (ceremony !== undefined) {
     const times = `${minuteOf(ceremony.opened)} to ${minuteOf(ceremony.ended)} UTC`;
@@ -50,7 +50,7 @@ function verificationLines(verification: Verification, paint: Paint): readonly s
   const calls = (verification.audit?.calls ?? []).map(({ state, time, request }) =>
     hangingLines(`  ${state.padEnd(11)} ${(time?.slice(11, 19) ?? '').padEnd(9)}`, request),
   );
-  if (calls.length > 0) lines.push('', 'Its calls in the audit logs (UTC):', ...calls.flat());
+  if (calls.length > 0) lines.push('', "The ceremony's requests in the audit logs (UTC):", ...calls.flat());
   lines.push('', `head  ${verification.head}`, ...wrapLines(verification.words, 80, '      '), '');
   const wrong = verification.findings.filter(({ severity }) => severity === 'error').length;
   const open = verification.findings.filter(({ severity }) => severity === 'unchecked').length;
@@ -71,31 +71,31 @@ function checkRoles(known: readonly Role[], asked: readonly string[]): readonly 
 export const command = defineCommand({
   arguments: [
     { name: 'RECORD', description: "the ceremony's folder, or its record.jsonl" },
-    { name: 'LOG', optional: true, variadic: true, description: 'more logs, after --audit FILE' },
+    { name: 'LOG', optional: true, variadic: true, description: 'more audit logs, after --audit FILE' },
   ],
   options: {
     'allowed-signers': {
       value: 'FILE',
-      description: 'your own file of keys that you trust, as for ssh-keygen -Y verify; without it nothing is verified',
+      description: 'your trusted SSH keys, in ssh-keygen\'s allowed signers format; without it nothing is verified',
     },
     'revoked-keys': {
       value: 'FILE',
-      description: 'your own list of keys that count no more: public keys, or a KRL (ssh-keygen -k)',
+      description: 'your list of revoked SSH keys: public keys, or a KRL (ssh-keygen -k)',
     },
     'require': {
       value: 'ROLE',
       repeat: true,
       choices: ['administrator', 'custodian', 'witness', 'scribe', 'auditor'],
-      description: 'everybody of this role must have signed',
+      description: 'require a signature from every participant with this role',
     },
     'head': {
       value: 'HASH',
-      description: 'the head that you wrote down, as hexadecimal or words; it must be this one',
+      description: "the record's expected final hash, in hexadecimal or as words",
     },
     'audit': {
       value: 'FILE',
       repeat: true,
-      description: "the servers' audit logs of that time: they must have its calls, and no others of a quorum",
+      description: "the servers' audit logs: they must show the ceremony's requests, and no other key operation",
     },
     ...clusterOptions,
     ...loginOption,
@@ -103,25 +103,25 @@ export const command = defineCommand({
   examples: [
     {
       command: 'quorate ceremony verify records/2027-01-12-unseal-19fe --allowed-signers ~/.ssh/allowed_signers',
-      text: 'check the chain, the outputs and every signature',
+      text: 'check the hash chain, the outputs and every signature',
     },
     {
       command:
         'quorate ceremony verify record-folder --allowed-signers signers --require administrator --require witness',
-      text: 'insist that the administrator and the witnesses signed',
+      text: 'require signatures from the administrator and the witnesses',
     },
     {
       command: 'quorate ceremony verify record-folder --allowed-signers signers --audit vault-*/audit.log*',
-      text: 'compare it with the audit logs of all servers, rotated and compressed ones too',
+      text: 'compare with the audit logs of all servers, including rotated and compressed logs',
     },
   ],
   async run(context, values, [record, ...more]) {
     if (record === undefined) {
-      throw new QuorateError('usage', 'which record?', { hint: "Name the ceremony's folder." });
+      throw new QuorateError('usage', 'no record was specified', { hint: "Pass the ceremony's folder." });
     }
     const logs = [...(values.audit ?? []), ...more];
     if (values.audit === undefined && logs.length > 0) {
-      throw new QuorateError('usage', 'one record at a time', { hint: 'Audit logs come after --audit.' });
+      throw new QuorateError('usage', 'only one record can be verified at a time', { hint: 'To pass audit logs, put them after --audit.' });
     }
     const [{ ROLES }, { locateRecord }, { verifyFolder }, { sshKeygen }] = await Promise.all([
       import('../../record/participants.ts'),

@@ -28,7 +28,7 @@ import {
 } from './stored-shares.ts';
 
 const options = {
-  'roster': { value: 'FILE', description: 'a roster that lists the share, besides those of quorate.yaml' },
+  'roster': { value: 'FILE', description: 'a roster that lists the share, in addition to those in quorate.yaml' },
   'pgp-key': {
     value: 'KEYFILE',
     description: 'encrypt a plaintext share to this public key, not to your custodian key',
@@ -49,19 +49,19 @@ export const command = defineCommand({
     {
       name: 'FILE',
       optional: true,
-      description: 'the encrypted share, or a 0600 file with a share or paper copy; a prompt asks otherwise',
+      description: 'the encrypted share, or a 0600 file with a share or paper copy (default: prompt)',
     },
   ],
   options,
   examples: [
     { command: 'quorate custodian add-share alice-example.pgp', text: 'the file that a ceremony issued to you' },
-    { command: 'quorate custodian add-share', text: 'type a paper copy back, hidden, line by line' },
+    { command: 'quorate custodian add-share', text: 'type in a paper copy, line by line, at a hidden prompt' },
   ],
   async run(context, values, [file]) {
     const named = values.roster === undefined ? [] : [await loadRoster(resolve(context.cwd, values.roster))];
     const rosters = [...(await loadKnownRosters(context)), ...named];
     if (rosters.length === 0) {
-      throw new QuorateError('usage', 'there is no roster by which to identify the share', {
+      throw new QuorateError('usage', 'cannot identify the share: no roster was found', {
         hint: 'Run this in the folder of quorate.yaml, or give --roster FILE.',
       });
     }

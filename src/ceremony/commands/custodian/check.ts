@@ -45,8 +45,8 @@ async function checkKeys(
       const facts = await openpgp.checkPublicKey(bytes, options);
       const twin = verdicts.find((one) => one.usable && one.fingerprint === facts.fingerprint);
       if (twin !== undefined)
-        throw new QuorateError('key-unusable', `it is the same key as ${twin.file}`, {
-          hint: 'Two custodians must not share a key.',
+        throw new QuorateError('key-unusable', `duplicate of the key in ${twin.file}`, {
+          hint: 'Give each custodian a separate key.',
         });
       verdicts.push({ file: name, usable: true, ...facts, signer: await describeSigner(name, bytes, facts) });
     } catch (error) {
@@ -87,9 +87,9 @@ function toAllowedSigner(verdict: KeyVerdict): string {
   if (verdict.signer !== undefined) return verdict.signer.allowedSigner;
   throw new QuorateError(
     'key-unusable',
-    `${verdict.file} is not from \`quorate custodian init\`, and names no signer`,
+    `${verdict.file} has no SSH signing key: it was not created by \`quorate custodian init\``,
     {
-      hint: 'Ask its owner for their SSH public key, and write that line by hand.',
+      hint: 'Ask its owner for their SSH public key, and add it to the allowed signers file by hand.',
     },
   );
 }
@@ -101,22 +101,22 @@ export const command = defineCommand({
       name: 'KEYFILE',
       optional: true,
       variadic: true,
-      description: 'public keys, binary or armoured, one a file (default: your custodian key)',
+      description: 'OpenPGP public keys, binary or armoured, one per file (default: your custodian key)',
     },
   ],
   options: {
     'allowed-signers': { description: 'print only the lines for an allowed signers file' },
     'valid-for': {
       value: 'DAYS',
-      description: `refuse keys that expire sooner (default: ${DEFAULT_DAYS}; 0: they need only be usable now)`,
+      description: `reject keys that expire sooner (default: ${DEFAULT_DAYS}; 0: only require them to be valid now)`,
     },
   },
   examples: [
-    { command: 'quorate custodian check alice.asc', text: 'before you hand your key to the administrator' },
-    { command: 'quorate custodian check keys/*.asc', text: 'all keys of a ceremony; no two may be the same' },
+    { command: 'quorate custodian check alice.asc', text: 'before you send your key to the administrator' },
+    { command: 'quorate custodian check keys/*.asc', text: "checks all of a ceremony's keys, and rejects duplicates" },
     {
       command: 'quorate custodian check keys/*.asc --allowed-signers > signers',
-      text: 'the file with which to verify records and rosters',
+      text: 'creates the file used to verify records and rosters',
     },
   ],
   async run(context, values, args) {

@@ -14,7 +14,7 @@ const MAX_KEY_BYTES = 256 << 10;
 export const decryptOptions = {
   ...passphraseOptions,
   'key': { value: 'FILE', description: 'decrypt with the OpenPGP secret key in this file, without gpg' },
-  'gnupg-home': { value: 'DIR', description: "another GnuPG home than the user's own" },
+  'gnupg-home': { value: 'DIR', description: 'use this GnuPG home directory instead of the default' },
 } as const;
 
 type Values = OptionValues<typeof decryptOptions>;
@@ -36,7 +36,7 @@ export async function decryptShare(
   });
   if (stored === undefined || stored.fingerprints.every((one) => hasFingerprint(share, one))) return share;
   share.bytes.wipe();
-  throw new QuorateError('share-invalid', `${stored.file} is not the share that its description says`, {
+  throw new QuorateError('share-invalid', `the share in ${stored.file} does not match its stored fingerprint`, {
     hint: 'Restore the folder from your backup.',
   });
 }
@@ -45,7 +45,7 @@ async function createOpener(context: Context, values: Values): Promise<Opener> {
   if (values.key === undefined) {
     return { kind: 'keys', keys: await openCustodianKeys(context, { ...values, quietsTerminal: false }) };
   }
-  if (values['gnupg-home'] !== undefined) throw new QuorateError('usage', '--key and --gnupg-home exclude each other');
+  if (values['gnupg-home'] !== undefined) throw new QuorateError('usage', '--key and --gnupg-home cannot be used together');
   return {
     kind: 'file',
     openpgp: await context.openpgp(),

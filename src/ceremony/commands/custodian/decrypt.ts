@@ -28,10 +28,10 @@ const MAX_MESSAGE_BYTES = 64 << 10;
 
 const options = {
   ...choiceOptions,
-  output: { value: 'FILE', description: 'write the share to this new file, readable by you alone' },
-  proof: { description: 'print the line that proves to the administrator that you can read it, not the share' },
-  holder: { value: 'NAME', description: 'with --proof: your name as the script has it' },
-  ceremony: { value: 'ID', description: 'with --proof: the id of the ceremony' },
+  output: { value: 'FILE', description: 'write the share to this new file, readable only by you' },
+  proof: { description: 'instead of the share, print a proof for the administrator that you can decrypt it' },
+  holder: { value: 'NAME', description: 'with --proof: your name as it appears in the script' },
+  ceremony: { value: 'ID', description: 'with --proof: the ceremony ID' },
   ...decryptOptions,
 } as const;
 
@@ -54,10 +54,10 @@ export const command = defineCommand({
   ],
   options,
   examples: [
-    { command: 'quorate custodian decrypt | quorate unseal --share-fd 0', text: 'your live share goes straight on' },
+    { command: 'quorate custodian decrypt | quorate unseal --share-fd 0', text: 'pipes your live share into an unseal' },
     {
       command: 'quorate custodian decrypt alice.pgp --proof --cluster prod-eu --generation 2',
-      text: 'prints the line for the administrator, and stores the file',
+      text: 'prints the proof for the administrator, and stores the file',
     },
   ],
   async run(context, values, [file]) {
@@ -87,13 +87,13 @@ export const command = defineCommand({
 function assertOptionsFit(values: Values, file: string | undefined): void {
   const wantsProof = values.proof === true;
   if (!wantsProof && (values.holder ?? values.ceremony) !== undefined)
-    throw new QuorateError('usage', '--holder and --ceremony go with --proof');
+    throw new QuorateError('usage', '--holder and --ceremony require --proof');
   if (wantsProof && values.output !== undefined)
-    throw new QuorateError('usage', 'a proof is printed; --output is for the share');
+    throw new QuorateError('usage', '--output cannot be used with --proof, which prints to standard output');
   if (file === undefined) return;
   if (values.id !== undefined || (!wantsProof && (values.cluster ?? values.generation) !== undefined)) {
-    throw new QuorateError('usage', '--cluster, --generation and --id choose a stored share', {
-      hint: 'Leave out FILE, or these options.',
+    throw new QuorateError('usage', '--cluster, --generation and --id select a stored share, and cannot be used with FILE', {
+      hint: 'Remove FILE, or these options.',
     });
   }
   parseGeneration(values.generation);
@@ -110,7 +110,7 @@ async function readSource(context: Context, values: Values, file: string | undef
   const message = messageBytes(await readBounded(path, MAX_MESSAGE_BYTES));
   const issued = await describeIssuedFile(path, message);
   if (issued.replacement !== undefined)
-    context.output.warn(`This share is void, and opens nothing. ${issued.replacement}`);
+    context.output.warn(`This share was discarded, and is not valid. ${issued.replacement}`);
   return { message, issued };
 }
 

@@ -7,10 +7,10 @@ import { wrapLines } from '../../../core/layout.ts';
 import { describeShare, loadInventory } from './stored-shares.ts';
 
 const CONSEQUENCES: Readonly<Record<ShareState, string>> = {
-  live: 'This is the live share. If too few custodians have theirs, the cluster is lost.',
+  live: 'This is the live share. If fewer than a threshold of shares remain, the cluster is lost.',
   pending: 'This share becomes the live one when its ceremony completes, which may have happened already.',
   unknown: 'This may be the live share, or one that old snapshots need.',
-  old: 'Snapshots that were taken while this share was live cannot be opened without shares of its generation.',
+  old: 'Restoring a snapshot taken while this share was live requires shares of its generation.',
   void: 'This share was never in effect.',
 };
 
@@ -18,10 +18,10 @@ const CONSEQUENCES: Readonly<Record<ShareState, string>> = {
 export const command = defineCommand({
   arguments: [{ name: 'ID', description: 'the ID that `quorate custodian shares` shows' }],
   options: {
-    'yes': { description: 'do not ask; only for an old or void share' },
-    'even-if-live': { description: 'with --yes: also a share that is, or may be, the live one' },
+    'yes': { description: 'skip the confirmation; only for an old or void share' },
+    'even-if-live': { description: 'with --yes: delete the share even if it is, or may be, live' },
   },
-  examples: [{ command: 'quorate custodian delete-share 3f9a1c0b7d2e', text: 'says what you lose, and asks' }],
+  examples: [{ command: 'quorate custodian delete-share 3f9a1c0b7d2e', text: 'explains the consequences, and asks for confirmation' }],
   async run(context, values, [id = '']) {
     const { output, prompts } = context;
     const share = chooseShare(await loadInventory(context), { id });
@@ -31,7 +31,7 @@ export const command = defineCommand({
     if (values.yes === true) {
       if (mayBeLive && values['even-if-live'] !== true) {
         throw new QuorateError('usage', '--yes does not delete a share that may be live', {
-          hint: 'Leave --yes out and confirm at a terminal, or add --even-if-live.',
+          hint: 'Remove --yes and confirm at a terminal, or add --even-if-live.',
         });
       }
     } else if (mayBeLive) {

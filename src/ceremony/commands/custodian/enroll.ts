@@ -14,30 +14,30 @@ import { type CustodianKeys, openCustodianKeys } from './keys.ts';
 import { passphraseOptions } from './passphrase-options.ts';
 
 const options = {
-  'cluster': { value: 'NAME', description: 'the cluster, by its name in quorate.yaml' },
+  'cluster': { value: 'NAME', description: "the cluster's name in quorate.yaml" },
   'cluster-id': {
     value: 'ID',
-    description: 'its id, which an unsealed server tells (`quorate status --format json`)',
+    description: "the cluster ID, shown by `quorate status --format json` when unsealed",
   },
   'holder': { value: 'NAME', description: "your name (default: your custodian key's)" },
-  'share-file': { value: 'FILE', description: 'the share in a file that only you can read; a prompt asks otherwise' },
-  'share-fd': { value: 'N', description: 'the share from an open file descriptor; 0 is standard input' },
+  'share-file': { value: 'FILE', description: 'read the share from a file that only you can read (default: prompt)' },
+  'share-fd': { value: 'N', description: 'read the share from a file descriptor; 0 is standard input' },
   'pgp-share': { value: 'FILE', description: 'the share as an OpenPGP message, which is decrypted in memory' },
-  'gnupg-home': { value: 'DIR', description: "with --pgp-share: another GnuPG home than the user's own" },
+  'gnupg-home': { value: 'DIR', description: 'with --pgp-share: use this GnuPG home instead of the default' },
   ...passphraseOptions,
   'pgp-key': { value: 'KEYFILE', description: 'your OpenPGP public key (default: your custodian key)' },
   'ssh-key': { value: 'KEYFILE', description: 'your SSH key (default: your custodian key)' },
-  'single': { description: 'the cluster has one share only, of 32 bytes' },
-  'merge': { value: 'ROSTER', description: 'put claims into this roster, and print the result for review' },
+  'single': { description: 'the cluster has a single key share (32 bytes)' },
+  'merge': { value: 'ROSTER', description: 'merge claim files into this roster, and print the result for review' },
   'shares': {
     value: 'N',
-    description: 'with --merge, where there is no roster yet: the shares of the cluster in all',
+    description: "with --merge, for a new roster: the cluster's total number of shares",
   },
-  'threshold': { value: 'T', description: 'with --shares: how many of them open the seal' },
-  'recovery': { description: 'with --shares: they are recovery shares of an auto-unseal seal' },
+  'threshold': { value: 'T', description: 'with --shares: the number of shares required (the threshold)' },
+  'recovery': { description: 'with --shares: they are recovery key shares (auto-unseal)' },
   'output': {
     value: 'FILE',
-    description: 'write to this new file in place of standard output; with --merge it may be ROSTER',
+    description: 'write to this new file instead of standard output; with --merge it may be ROSTER',
   },
 } as const;
 
@@ -46,24 +46,24 @@ type Values = OptionValues<typeof options>;
 /** `quorate custodian enroll`: a roster for a cluster that lives already, one claim a custodian, then merged. */
 export const command = defineCommand({
   arguments: [
-    { name: 'CLAIM', optional: true, variadic: true, description: 'with --merge: the files that custodians handed in' },
+    { name: 'CLAIM', optional: true, variadic: true, description: "with --merge: the custodians' claim files" },
   ],
   options,
   examples: [
     {
       command: "quorate custodian enroll --cluster prod-eu --holder 'Alice Example' --output alice.claim.yaml",
-      text: 'on your own machine; asks for the share, hidden, and writes none of it',
+      text: 'on your own machine; prompts for the share, and never writes it',
     },
     {
       command:
         'quorate custodian enroll --merge roster.yaml *.claim.yaml --shares 5 --threshold 3 --output roster.yaml',
-      text: 'the administrator puts the claims together, and again when more come in',
+      text: 'the administrator merges the claims; repeat as more arrive',
     },
   ],
   async run(context, values, args) {
     const { merge } = values;
     if (merge === undefined) {
-      if (args.length > 0) throw new QuorateError('usage', 'claims are named with --merge ROSTER');
+      if (args.length > 0) throw new QuorateError('usage', 'claim files can only be given with --merge ROSTER');
       const claim = await claimShare(context, values);
       await give(context, values.output, claim, renderClaim(claim));
       if (values.output !== undefined) {
@@ -84,8 +84,8 @@ export const command = defineCommand({
     else await give(context, values.output, merged, renderRoster(merged));
     const next = inPlace
       ? `Wrote ${merge}: review it.`
-      : `Nothing was overwritten: review it, then put it in the place of ${merge}.`;
-    context.output.say(`${merged.shares.length} listed, ${merged.unlisted ?? 0} still unlisted.`);
+      : `Nothing was overwritten. Review the result, then replace ${merge} with it.`;
+    context.output.say(`Shares in the roster: ${merged.shares.length} listed, ${merged.unlisted ?? 0} still unlisted.`);
     context.output.say(next);
     return undefined;
   },
@@ -96,7 +96,7 @@ async function claimShare(context: Context, values: Values): Promise<ReturnType<
   const { identity } = own;
   const { cluster, holder = identity?.name } = values;
   if (cluster === undefined || holder === undefined)
-    throw new QuorateError('usage', 'a claim needs --cluster NAME and --holder NAME');
+    throw new QuorateError('usage', 'enrolling a share needs --cluster NAME and --holder NAME');
   // A custodian who enrolls on a colleague's machine must not get the colleague's keys.
   const isOwner = identity !== undefined && fileNameOf(identity.name) === fileNameOf(holder);
   const defaults = isOwner ? { pgp: identity.pgp, ssh: identity.ssh } : {};
@@ -132,7 +132,7 @@ async function keyFingerprints(context: Context, values: Values): Promise<{ pgp?
 async function readShare(context: Context, values: Values, keys: CustodianKeys): Promise<Secret> {
   const { 'share-file': file, 'share-fd': descriptor, 'pgp-share': message } = values;
   if ([file, descriptor, message].filter((one) => one !== undefined).length > 1)
-    throw new QuorateError('usage', '--share-file, --share-fd and --pgp-share exclude each other');
+    throw new QuorateError('usage', 'use only one of --share-file, --share-fd and --pgp-share');
   const [source] = shareSources({
     ...(file === undefined ? {} : { 'share-file': [file] }),
     ...(descriptor === undefined ? {} : { 'share-fd': [descriptor] }),
@@ -154,7 +154,7 @@ function begun(values: Values): {
 } {
   const whole = (text: string | undefined, option: string): number => {
     if (text === undefined || !/^[1-9]\d{0,2}$/.test(text))
-      throw new QuorateError('usage', `a roster that does not exist yet needs ${option}, a number from 1 to 255`);
+      throw new QuorateError('usage', `creating a roster needs ${option}, a number from 1 to 255`);
     return Number(text);
   };
   return {

@@ -20,8 +20,8 @@ const MIN_PASSPHRASE_CHARACTERS = 12;
 const PUBLIC_FILE_MODE = 0o644;
 
 const options = {
-  'name': { value: 'NAME', description: 'your name, as scripts will have it; a prompt asks otherwise' },
-  'output': { value: 'FILE', description: 'the new public file (default: your-name.asc)' },
+  'name': { value: 'NAME', description: 'your name, as it will appear in scripts (default: prompt)' },
+  'output': { value: 'FILE', description: 'the new public key file (default: your-name.asc)' },
   ...passphraseOptions,
   'age-recipient': {
     value: 'RECIPIENT',
@@ -31,7 +31,7 @@ const options = {
   'age-identity': {
     value: 'FILE',
     repeat: true,
-    description: 'the age identity or SSH private key that unlocks it; the path is remembered',
+    description: 'the age identity or SSH private key that unlocks the key; its path is saved',
   },
 } as const;
 
@@ -99,7 +99,7 @@ export const command = defineCommand({
 
 async function readName({ prompts }: Context, given: string | undefined): Promise<string> {
   const check = (text: string): true | string => v.safeParse(personName, text.trim()).issues?.[0].message ?? true;
-  const name = given ?? (await prompts.text('Your name, as scripts will have it', { instead: '--name NAME', check }));
+  const name = given ?? (await prompts.text('Your name, as it will appear in ceremony scripts', { instead: '--name NAME', check }));
   const problem = check(name);
   if (problem === true) return v.parse(personName, name.trim());
   throw new QuorateError('usage', `invalid --name: ${problem}`, { hint: 'Example: --name "Alice Example"' });
@@ -111,7 +111,7 @@ function readAgeOptions({ cwd }: Context, values: Values): AgeRecipients | undef
   if (recipients.length + identities.length === 0) return undefined;
   if (hasPassphraseOption(values)) {
     throw new QuorateError('usage', 'a custodian key is protected by a passphrase or by age, not by both', {
-      hint: 'Leave out the passphrase option, or the age options.',
+      hint: 'Remove either the passphrase option or the age options.',
     });
   }
   // Neither is passed on or quoted: it may be the secret key itself.
@@ -123,7 +123,7 @@ function readAgeOptions({ cwd }: Context, values: Values): AgeRecipients | undef
     });
   }
   if (!identities.every(isFile)) {
-    throw new QuorateError('file-missing', 'the file of --age-identity does not exist', {
+    throw new QuorateError('file-missing', 'the --age-identity file does not exist', {
       hint: 'Give the path of an age identity file or SSH private key, not the key itself.',
     });
   }
@@ -143,7 +143,7 @@ async function protectWithAge(context: Context, name: string, recipients: AgeRec
     const secretKey = await age.encrypt(key.secretKey, named, context.signal);
     if (identityFiles.length === 0) {
       context.output.warn(
-        'Not tested: that you can unlock this key. Set QUORATE_AGE_IDENTITY to your identity file whenever you use it.',
+        'Unlocking this key was not tested. Set QUORATE_AGE_IDENTITY to your identity file whenever you use the key.',
       );
     } else {
       // age authenticates the plaintext, so a decryption that succeeds proves that the key can be unlocked.

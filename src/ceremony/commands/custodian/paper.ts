@@ -11,7 +11,7 @@ import { choiceOptions, pickStoredShare } from './stored-shares.ts';
 /** `quorate custodian paper`: writes a stored share in plaintext, with checksums, for printing. */
 export const command = defineCommand({
   options: {
-    output: { value: 'FILE', description: 'the new file, readable by you alone; required' },
+    output: { value: 'FILE', description: 'the new file, readable only by you; required' },
     ...choiceOptions,
     ...decryptOptions,
   },
@@ -22,7 +22,7 @@ export const command = defineCommand({
     const { output } = values;
     if (output === undefined) {
       throw new QuorateError('usage', 'a paper copy needs --output FILE', {
-        hint: 'It contains the share in plaintext, so it is never shown. Name a new file on an encrypted disk.',
+        hint: 'A paper copy contains the share in plaintext, so it is never displayed. Name a new file on an encrypted disk.',
       });
     }
     const file = resolve(context.cwd, output);

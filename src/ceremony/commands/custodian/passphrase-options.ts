@@ -6,7 +6,7 @@ import type { Secret } from '../../../core/secret.ts';
 
 export const passphraseOptions = {
   'passphrase-file': { value: 'FILE', description: "your custodian key's passphrase, in a 0600 file" },
-  'passphrase-fd': { value: 'N', description: 'the same from an open file descriptor' },
+  'passphrase-fd': { value: 'N', description: 'read the passphrase from a file descriptor' },
 } as const;
 
 export type PassphraseValues = OptionValues<typeof passphraseOptions>;
@@ -18,7 +18,7 @@ export const hasPassphraseOption = (values: PassphraseValues): boolean =>
 export async function readPassphraseOption(cwd: string, values: PassphraseValues): Promise<Secret | undefined> {
   const { 'passphrase-file': file, 'passphrase-fd': descriptor } = values;
   if (descriptor === undefined) return file === undefined ? undefined : readSecretFile(resolve(cwd, file));
-  if (file !== undefined) throw new QuorateError('usage', '--passphrase-file and --passphrase-fd exclude each other');
+  if (file !== undefined) throw new QuorateError('usage', '--passphrase-file and --passphrase-fd cannot be used together');
   if (!/^\d{1,4}$/.test(descriptor))
     throw new QuorateError('usage', '--passphrase-fd takes the number of an open descriptor');
   return readSecretDescriptor(Number(descriptor));

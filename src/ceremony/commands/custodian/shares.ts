@@ -9,7 +9,7 @@ import { loadInventory, STATE_LABELS } from './stored-shares.ts';
 export const command = defineCommand({
   options: {},
   examples: [
-    { command: 'quorate custodian shares', text: 'in the folder of quorate.yaml, whose rosters say which is live' },
+    { command: 'quorate custodian shares', text: 'run beside quorate.yaml, whose rosters identify the live share' },
   ],
   async run(context) {
     const { output } = context;
@@ -35,7 +35,7 @@ export const command = defineCommand({
       ];
     });
     for (const file of damaged) {
-      output.warn(`${file} or its description is damaged. Restore both from your backup, or add the share again.`);
+      output.warn(`${file} or its metadata file is corrupt. Restore both from your backup, or add the share again.`);
     }
     return damaged.length === 0 ? EXIT.done : EXIT.unverified;
   },

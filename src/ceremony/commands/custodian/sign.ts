@@ -6,7 +6,7 @@ import { chooseSigner, signerOptions } from './signer.ts';
 
 /** `quorate custodian sign`: a custodian of the generation before (of its own, for the first) stands by a roster. */
 export const command = defineCommand({
-  arguments: [{ name: 'ROSTER', description: 'the roster, as it was reviewed' }],
+  arguments: [{ name: 'ROSTER', description: 'the reviewed roster' }],
   options: signerOptions,
   examples: [
     { command: 'quorate custodian sign rosters/prod-eu.yaml', text: 'with your custodian key' },

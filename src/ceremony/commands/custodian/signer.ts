@@ -10,7 +10,7 @@ import { passphraseOptions } from './passphrase-options.ts';
 export const signerOptions = {
   key: {
     value: 'FILE',
-    description: 'your SSH key: a private key, or the public half of one in ssh-agent (default: your custodian key)',
+    description: 'your SSH key: a private key, or the public key of one in ssh-agent (default: your custodian key)',
   },
   as: { value: 'NAME', description: "your name (default: your custodian key's)" },
   ...passphraseOptions,

@@ -18,7 +18,7 @@ import { loadRosters } from '../ceremony/place.ts';
 
 export const choiceOptions = {
   cluster: { value: 'NAME', description: 'the cluster, or CLUSTER/NAMESPACE, if you have shares of several' },
-  generation: { value: 'N', description: 'the share of this generation instead of the live one' },
+  generation: { value: 'N', description: 'use the share of this generation instead of the live one' },
   id: { value: 'ID', description: 'the share with this ID in `quorate custodian shares`' },
 } as const;
 
@@ -40,7 +40,7 @@ export const describeShare = ({
 export function parseGeneration(text: string | undefined): number | undefined {
   if (text === undefined) return undefined;
   if (/^[1-9]\d{0,5}$/.test(text)) return Number(text);
-  throw new QuorateError('usage', '--generation takes a number from 1');
+  throw new QuorateError('usage', '--generation takes a positive whole number');
 }
 
 /** No cluster has the empty name, so all rosters count as those of others. */

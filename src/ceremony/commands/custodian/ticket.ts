@@ -20,32 +20,32 @@ const MINUTES = 120;
 const WRAPPED_MINUTES = 60;
 
 const options = {
-  holder: { value: 'NAME', description: 'the custodian, as the roster has them' },
-  cidr: { value: 'NETWORK', repeat: true, description: 'from where it may be used, such as 203.0.113.7/32' },
-  output: { value: 'FILE', description: 'the new file for the custodian, who alone should get it' },
-  minutes: { value: 'N', description: `how long it lives (default: ${MINUTES})` },
+  holder: { value: 'NAME', description: "the custodian's name in the roster" },
+  cidr: { value: 'NETWORK', repeat: true, description: 'the network from which the ticket may be used, such as 203.0.113.7/32' },
+  output: { value: 'FILE', description: 'the new ticket file; send it only to that custodian' },
+  minutes: { value: 'N', description: `the ticket's lifetime (default: ${MINUTES})` },
   remote: {
     value: 'DIR',
     formerly: 'apart',
-    description: 'the folder with the invitations: the ticket works for the newest at once',
+    description: 'the invitations folder; binds the ticket to the newest invitation',
   },
-  bind: { description: 'issue none; bind those that there are to the newest invitation in --remote' },
-  end: { description: 'issue none; end all of this ceremony' },
+  bind: { description: 'only bind the existing tickets to the newest invitation in --remote' },
+  end: { description: "only revoke all of this ceremony's tickets" },
 } as const;
 
 type Values = OptionValues<typeof options>;
 
 /** `quorate custodian ticket`: a token that can give a share to one operation, and nothing else. */
 export const command = defineCommand({
-  arguments: [{ name: 'RECORD', description: "the ceremony's folder, while it runs" }],
+  arguments: [{ name: 'RECORD', description: 'the folder of the running ceremony' }],
   options,
   examples: [
     {
       command:
         'quorate custodian ticket records/ID --holder "Alice Example" --cidr 203.0.113.7/32 --remote handover --output alice.ticket',
-      text: 'beside a running ceremony, whose login binds it to each nonce',
+      text: 'during a ceremony, which binds the ticket to each operation',
     },
-    { command: 'quorate custodian ticket records/ID --end', text: 'when a ticket may have been stolen' },
+    { command: 'quorate custodian ticket records/ID --end', text: 'revokes all tickets, if one may have been stolen' },
   ],
   async run(context, values, [record = '']) {
     const { ceremony, cluster: name } = await openedIn(resolve(context.cwd, record));
@@ -56,7 +56,7 @@ export const command = defineCommand({
     const operations = ['rotate-root-key', 'generate-root'] as const;
     const open = await Promise.all(operations.map((one) => isOpenToAnybody(peer, one, context.signal)));
     if (open.every(Boolean)) {
-      throw new QuorateError('server-unsupported', 'this server takes shares without a token: nobody needs a ticket');
+      throw new QuorateError('server-unsupported', 'tickets are not needed: this server accepts shares without a token');
     }
     const issue = values.bind !== true && values.end !== true ? wanted(values) : undefined;
     const home = cluster.config?.namespace ?? '';
@@ -94,7 +94,7 @@ function wanted(values: Values): Wanted {
   const { holder, cidr = [], output, minutes = MINUTES.toString() } = values;
   if (holder === undefined || output === undefined || cidr.length === 0) {
     throw new QuorateError('usage', 'a ticket needs --holder, --cidr and --output', {
-      hint: 'A ticket that works from anywhere would be worth stealing: name the network of the custodian.',
+      hint: "Set --cidr to the custodian's network, so that a stolen ticket cannot be used elsewhere.",
     });
   }
   const bad = cidr.find((one) => !/^[0-9a-f.:]+\/\d{1,3}$/i.test(one));
@@ -140,9 +140,9 @@ async function issueTo(
   context.output.result({ ceremony, holder, cidrs, seconds: ttl, role, bound: bound ?? null, file }, () => [
     `ticket  ${file}   for ${holder}, from ${cidrs.join(', ')}, ${ttl / 60} minutes`,
     bound === undefined
-      ? '        it opens nothing before the next invitation'
-      : `        for step ${bound}; the ceremony binds it to each that follows`,
-    '        It can be opened once, by the machine of its custodian: send it to nobody else.',
+      ? '        it grants no access until the next invitation'
+      : `        for step ${bound}; the ceremony binds it to each later step`,
+    '        It can be unwrapped only once: send it only to this custodian.',
   ]);
 }
 
@@ -155,16 +155,16 @@ async function bind(
   if (invitation === undefined) throw new QuorateError('usage', '--bind needs --remote DIR, with an invitation in it');
   await writePolicy(login, ceremony, invitation, home);
   context.output.result({ ceremony, bound: invitation.step.id }, () => [
-    `The tickets of ${ceremony} are for step ${invitation.step.id} now.`,
+    `The tickets of ${ceremony} are now bound to step ${invitation.step.id}.`,
   ]);
 }
 
 async function end(context: Context, login: TicketLogin, ceremony: string): Promise<void> {
   await endTickets(login, ceremony).catch((error: unknown) => {
     if (!isQuorateError(error, 'denied')) throw error;
-    throw new QuorateError('denied', `${error.message}: the tickets live until they expire`, {
-      hint: error.hint ?? 'Somebody who may deletes the policy.',
+    throw new QuorateError('denied', `${error.message}: the tickets stay valid until they expire`, {
+      hint: error.hint ?? "Ask an administrator to delete the tickets' policy.",
     });
   });
-  context.output.result({ ceremony, ended: true }, () => [`The tickets of ${ceremony} are ended.`]);
+  context.output.result({ ceremony, ended: true }, () => [`The tickets of ${ceremony} are revoked.`]);
 }

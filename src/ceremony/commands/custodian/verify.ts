@@ -6,24 +6,24 @@ import { defineCommand } from '../../../cli/command.ts';
 export const command = defineCommand({
   arguments: [{ name: 'ROSTER', description: 'the roster to check' }],
   options: {
-    'allowed-signers': { value: 'FILE', description: 'your own file of keys (ssh-keygen(1), ALLOWED SIGNERS)' },
-    'before': { value: 'FILE', description: 'the roster of the generation before, which you trust already' },
+    'allowed-signers': { value: 'FILE', description: 'your trusted SSH keys (ssh-keygen(1), ALLOWED SIGNERS)' },
+    'before': { value: 'FILE', description: "the previous generation's roster, which you already trust" },
   },
   examples: [
     {
       command: 'quorate custodian verify rosters/prod-eu.yaml --allowed-signers ~/allowed_signers',
-      text: 'the first generation, signed by its own custodians; exit 5 unless a threshold has',
+      text: 'a first roster, signed by its own custodians; exit 5 unless a threshold signed',
     },
     {
       command: 'quorate custodian verify new.yaml --before old.yaml --allowed-signers ~/allowed_signers',
-      text: 'after a rotation, signed by the custodians before it',
+      text: 'after a rotation: signed by the previous custodians',
     },
   ],
   async run(context, values, [file]) {
     const allowed = values['allowed-signers'];
     if (file === undefined || allowed === undefined) {
       throw new QuorateError('usage', 'checking a roster needs ROSTER and --allowed-signers', {
-        hint: 'Keys named in the roster prove nothing: bring those that you got from their owners.',
+        hint: 'List keys that you received from their owners in an allowed signers file. The keys in the roster itself cannot be trusted.',
       });
     }
     const [{ verifyRoster }, { loadRoster }, { sshKeygen }] = await Promise.all([
@@ -41,7 +41,7 @@ export const command = defineCommand({
     output.result({ cluster, generation, trusted, signed, needed, void: rest.void }, () => [
       `generation ${generation} of ${cluster}: ${trusted ? output.paint.good('trusted') : output.paint.bad('NOT trusted')}`,
       `  signed by ${signed.join(', ') || 'nobody'} (${needed} needed)`,
-      ...rest.void.map((name) => `  not a good signature: ${name}`),
+      ...rest.void.map((name) => `  invalid signature: ${name}`),
     ]);
     return trusted ? EXIT.done : EXIT.unverified;
   },

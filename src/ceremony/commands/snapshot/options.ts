@@ -5,8 +5,8 @@ import { QuorateError } from '../../../core/errors.ts';
 
 /** The options that name a snapshot's shares. */
 export const generationOptions = {
-  generation: { value: 'N', description: "the roster generation of the snapshot's shares, if quorate cannot tell" },
-  roster: { value: 'FILE', description: "the roster of the snapshot's shares, if the current one does not know them" },
+  generation: { value: 'N', description: "the roster generation of the snapshot's shares, if it is not detected" },
+  roster: { value: 'FILE', description: "the roster of the snapshot's shares, if the current one does not list them" },
 } as const;
 
 /** Returns the script entries that name a snapshot and its shares. @throws QuorateError `usage`. */
@@ -16,7 +16,7 @@ export function snapshotEntries(
   { generation, roster }: OptionValues<typeof generationOptions>,
 ): Readonly<Record<string, unknown>> {
   if (generation !== undefined && !/^[1-9]\d{0,5}$/.test(generation)) {
-    throw new QuorateError('usage', '--generation takes a number, as the roster has it');
+    throw new QuorateError('usage', '--generation takes a generation number from the roster');
   }
   return {
     file: resolve(cwd, file),

@@ -7,10 +7,10 @@ import { generationOptions, snapshotEntries } from './options.ts';
 export const command = defineCommand({
   arguments: [{ name: 'FILE', description: 'a Raft snapshot, saved by quorate or by another tool' }],
   options: {
-    'in-place': { description: 'replace the data of the cluster that serves now, after saving it' },
+    'in-place': { description: "replace the running cluster's data, after saving a snapshot of it" },
     'yes': { description: 'with --in-place: do not ask for confirmation' },
     'on': { value: 'PEER', description: 'the peer that starts with an empty data folder (default: the first)' },
-    'skip-join': { description: 'restore that peer alone; the others join later' },
+    'skip-join': { description: 'restore only that peer; join the others later' },
     'restart-command': {
       value: 'COMMAND',
       description: 'a shell command that restarts $QUORATE_PEER at $QUORATE_PEER_HOST (default: ask an operator)',
@@ -21,14 +21,14 @@ export const command = defineCommand({
   },
   examples: [
     { command: 'quorate snapshot restore prod.snap', text: 'onto new servers, or servers that no longer unseal' },
-    { command: 'quorate snapshot restore prod.snap --in-place', text: 'takes the running cluster back in time' },
-    { command: 'quorate ceremony new restore-snapshot', text: 'a script to review first' },
+    { command: 'quorate snapshot restore prod.snap --in-place', text: 'rolls the running cluster back to the snapshot' },
+    { command: 'quorate ceremony new restore-snapshot', text: 'creates a script to review first' },
   ],
   async run(context, values, [file = '']) {
     const entries = snapshotEntries(context, file, values);
     if (values['in-place'] === true && values.yes !== true) {
       const { name } = await context.cluster(clusterChoice(values));
-      const question = `Everything that was written to ${name} after the snapshot will be gone.`;
+      const question = `All data written to ${name} after the snapshot will be lost.`;
       await context.prompts.typed(question, name, { instead: '--yes' });
     }
     return conductShort(context, 'restore-snapshot', values, {

@@ -27,7 +27,7 @@ export const command = defineCommand({
   async run(context, values, [directory = '']) {
     const { output, cwd, signal } = context;
     if (values.keep !== undefined && !/^[1-9]\d{0,5}$/.test(values.keep)) {
-      throw new QuorateError('usage', '--keep takes a number from 1 on');
+      throw new QuorateError('usage', '--keep takes a positive whole number');
     }
     const folder = resolve(cwd, directory);
     const cluster = await context.cluster(clusterChoice(values));

@@ -13,9 +13,9 @@ const { remote: _, ...roomOptions } = wholeClusterOptions;
 
 const openOptions = {
   ...generationOptions,
-  'server': { value: 'SERVER', choices: ['openbao', 'vault'], description: 'default: the one that wrote the snapshot' },
+  'server': { value: 'SERVER', choices: ['openbao', 'vault'], description: 'the temporary server (default: the one that wrote the snapshot)' },
   'seal-config': { value: 'FILE', description: 'for auto-unseal: a file with the seal stanza, and nothing else' },
-  'seal-env': { value: 'NAME', repeat: true, description: 'pass this variable on to the seal, such as VAULT_TOKEN' },
+  'seal-env': { value: 'NAME', repeat: true, description: 'pass this environment variable to the seal, such as VAULT_TOKEN' },
   ...roomOptions,
 } as const;
 
@@ -23,12 +23,12 @@ const openOptions = {
 export const command = defineCommand({
   arguments: [{ name: 'FILE', description: 'a Raft snapshot, saved by quorate or by another tool' }],
   options: {
-    open: { description: 'have custodians open it on a temporary server, decrypt every entry, and keep a record' },
+    open: { description: 'restore and unseal it on a temporary server, decrypt every entry, and keep a record' },
     ...openOptions,
   },
   examples: [
     { command: 'quorate snapshot verify prod.snap', text: 'checksums and manifest; needs no shares and no server' },
-    { command: 'quorate snapshot verify prod.snap --open', text: 'the full proof; the cluster is not contacted' },
+    { command: 'quorate snapshot verify prod.snap --open', text: 'a full restore test; the cluster is not contacted' },
     { command: 'quorate snapshot verify prod.snap --open --seal-config seal.hcl', text: 'with auto-unseal' },
   ],
   async run(context, values, [file = '']) {
@@ -81,7 +81,7 @@ async function checkFile({ output, cwd }: Context, path: string): Promise<undefi
       ['shares', `${describeQuorum(quorum)}, generation ${generation ?? 'unknown'}`],
     ]),
     '',
-    ...wrapLines('Not checked: that the shares open it, and that its data decrypts. Add --open for that.'),
+    ...wrapLines('Not checked: whether the shares unseal the snapshot and its data decrypts. Add --open to check both.'),
   ]);
   return undefined;
 }

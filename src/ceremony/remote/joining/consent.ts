@@ -31,7 +31,7 @@ export function describeUse({ task, step, namespace }: Invitation): string | und
       return `to unseal ${namespace === undefined ? listNames(task.peers) : `the namespace ${namespace}`}`;
     case 'rotation':
       if (task.use === 'rotation') return 'to authorise the rotation';
-      return step.id === RETIRE_STEP ? 'to show that it no longer works' : 'to test it in a drill';
+      return step.id === RETIRE_STEP ? 'to verify that it no longer works' : 'to test it in a drill';
     case 'verification':
       return 'to put the new shares into effect';
     case 'root-token':

@@ -12,7 +12,7 @@ import type { Task } from '../task.ts';
 import { type Joining, VoidInvitation } from './surroundings.ts';
 
 /** Of a peer that wants no share. */
-const OPEN = 'it was unsealed already';
+const OPEN = 'the peer was already unsealed';
 
 /** What a receipt says of the servers' answers. */
 export type Answers = Pick<ReceiptBody, 'said' | 'issued' | 'encoded'>;
@@ -43,7 +43,7 @@ async function give(joining: Joining, share: Share): Promise<Answers | Gone> {
   return withActive(joining, async (session) => {
     const operation = await operationOf(session, task);
     const answer = await operation.give(share, task.nonce);
-    if (answer.kind === 'gone') return { gone: `the operation on ${operation.peer} is no longer there` };
+    if (answer.kind === 'gone') return { gone: `the operation on ${operation.peer} is no longer in progress` };
     if (answer.kind === 'unclear' && operation.knowsShares) throw unanswered(operation.peer, answer.why);
     const made = answer.kind === 'complete' ? madeOf(answer.made) : {};
     return { said: [saidOf(operation, answer, task.nonce)], ...made };
@@ -66,7 +66,7 @@ function saidOf({ peer, request }: QuorumOperation, answer: Answer, nonce: strin
     case 'ended':
     case 'gone':
       // With this share, or with another one meanwhile: only its own giver knows.
-      return unclear(peer, request, 'the shares were complete before');
+      return unclear(peer, request, 'the threshold had already been reached');
   }
 }
 
@@ -93,11 +93,11 @@ function madeOf({ issued, encoded }: Made): Omit<Answers, 'said'> {
  */
 export async function giveAgain(joining: Joining, share: Share): Promise<Answers> {
   const { task } = joining.invitation;
-  const why = 'no answer was read when it was given';
+  const why = 'no response was received when the share was sent';
   if (task.give !== 'verification') {
     const outcome = await give(joining, share);
     if ('gone' in outcome) {
-      return { said: [unclear(joining.cluster.peers[0]?.name ?? '', task.give, `${why}, and it is over`)] };
+      return { said: [unclear(joining.cluster.peers[0]?.name ?? '', task.give, `${why}, and the operation has ended`)] };
     }
     if (task.give !== 'unseal') return outcome;
     // A peer that is open by now may have been opened by this share.
@@ -152,8 +152,8 @@ async function unsealOne(peer: Peer, share: Share, sealFailures: QuorateError[])
 
 /** No receipt is signed for what the servers can still be asked. */
 function unanswered(peer: string, why: string): QuorateError {
-  return new QuorateError('outcome-unknown', `${peer} has not said whether it counts the share: ${why}`, {
-    hint: 'Run the same quorate ceremony join again: it finds out, and gives the share if it did not arrive.',
+  return new QuorateError('outcome-unknown', `${peer} did not confirm whether it accepted the share: ${why}`, {
+    hint: 'Run the same quorate ceremony join again: it checks the server, and resends the share if it did not arrive.',
   });
 }
 

@@ -15,8 +15,8 @@ export function ownMessage(joining: Joining): Extract<Task, { give: 'proof' }>['
   const { task } = joining.invitation;
   const own = task.give === 'proof' ? task.messages.find(({ holder }) => holder === joining.custodian) : undefined;
   if (own !== undefined) return own;
-  throw new QuorateError('share-owner', `nothing was issued to ${joining.custodian}, or it is proved already`, {
-    hint: 'Give your name as the script has it. Otherwise there is nothing to do for you now.',
+  throw new QuorateError('share-owner', `no share was issued to ${joining.custodian}, or it is already verified`, {
+    hint: 'Check that your name matches the script. If it does, nothing is needed from you now.',
   });
 }
 
@@ -27,18 +27,18 @@ export function ownMessage(joining: Joining): Extract<Task, { give: 'proof' }>['
  */
 export function rosterFor({ invitation, custodian }: Joining, own: Roster | undefined): Roster {
   const { roster } = invitation;
-  if (roster === undefined) throw new QuorateError('roster-invalid', 'the invitation has no roster to check shares by');
+  if (roster === undefined) throw new QuorateError('roster-invalid', 'the invitation has no roster to check shares against');
   if (own?.generation === roster.generation && own.cluster === roster.cluster && !sameShares(own, roster)) {
     throw new QuorateError(
       'roster-invalid',
-      'your roster and that of the administrator differ in the same generation',
-      { hint: 'Give no share. Find out which was reviewed.' },
+      "your roster differs from the administrator's roster of the same generation",
+      { hint: 'Do not send your share. Find out which roster was reviewed.' },
     );
   }
   if (!roster.shares.some(({ holder }) => holder === custodian)) {
     const names = roster.shares.map(({ holder }) => holder).join(', ');
-    throw new QuorateError('share-owner', `${custodian} holds none of ${invitation.wanted}: ${names} do`, {
-      hint: 'Give your name as the roster has it.',
+    throw new QuorateError('share-owner', `${custodian} is not a custodian of ${invitation.wanted}; the custodians are ${names}`, {
+      hint: 'Give your name as it appears in the roster.',
     });
   }
   return roster;
@@ -58,7 +58,7 @@ export function admitOwn(
   others: readonly Roster[],
 ): Admission & { readonly fingerprint: string } {
   const admission = admitShare(share, { roster, others, expectedHolder: custodian });
-  if (admission.fingerprint === undefined) throw new QuorateError('bug', 'a share of the roster has no fingerprint');
+  if (admission.fingerprint === undefined) throw new QuorateError('bug', 'a share in the roster has no fingerprint');
   return { ...admission, fingerprint: admission.fingerprint };
 }
 

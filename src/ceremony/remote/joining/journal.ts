@@ -54,7 +54,7 @@ export function journalAt(file: string, { ceremony, task, round }: Invitation): 
       if (line !== undefined) {
         const { body } = parseReceipt(line);
         if (subjectOf(body) === subject) return { kind: 'done', line, body };
-        throw new QuorateError('file-exists', `${file} is a receipt for something else`, {
+        throw new QuorateError('file-exists', `${file} already contains a receipt for another ceremony or step`, {
           hint: 'Name another file with --receipt.',
         });
       }

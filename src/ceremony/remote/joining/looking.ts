@@ -44,26 +44,26 @@ async function lookAtRotation(
   const operation = await RotationOperation.on(session, task.purpose);
   const status = await operation.status();
   if (!status.started || status.nonce !== task.nonce) {
-    throw new VoidInvitation(`${operation.peer} holds no operation with nonce ${task.nonce}`);
+    throw new VoidInvitation(`${operation.peer} has no operation in progress with nonce ${task.nonce}`);
   }
   const raw = payloadOf(await session.request('GET', `${operation.path}/init`));
   const { shares, threshold, seal } = loaded.script as { shares?: number; threshold?: number; seal?: string };
   const size = `${status.threshold} of ${status.shares}`;
-  const counted = `${operation.peer} counts ${status.progress} of ${status.required} shares`;
+  const counted = `${operation.peer} has ${status.progress} of ${status.required} shares`;
   const issues = task.use === 'drill' || seal !== 'auto';
-  if (issues && raw['verification_required'] !== true) throw otherThanScript('it takes effect without verification');
+  if (issues && raw['verification_required'] !== true) throw otherThanScript('it would take effect without verification');
   if (task.use === 'drill') {
-    if (size !== '1 of 1') throw otherThanScript(`it would make ${size} shares, and a drill makes one that is void`);
-    return [`a drill: it makes one void share, and is cancelled; ${counted}`];
+    if (size !== '1 of 1') throw otherThanScript(`it would issue ${size} shares, but a drill issues one throwaway share`);
+    return [`a drill: it issues one throwaway share, and is then cancelled; ${counted}`];
   }
   if (!issues) return [`a new root key, which issues no shares; ${counted}`];
   if (status.shares !== shares || status.threshold !== threshold) {
-    throw otherThanScript(`it would make ${size} shares`);
+    throw otherThanScript(`it would issue ${size} shares`);
   }
   const keys = Array.isArray(raw['pgp_fingerprints']) ? raw['pgp_fingerprints'].map((one) => String(one)) : [];
   const expected = custodiansOf(loaded.script).map(({ pgp }) => pgp?.fingerprint ?? '');
   if (keys.join().toUpperCase() !== expected.join().toUpperCase()) {
-    throw otherThanScript('it would encrypt the new shares to other keys');
+    throw otherThanScript('it would encrypt the new shares to different keys');
   }
   return [`new shares, ${size}, encrypted to the keys in the script; ${counted}`];
 }
@@ -76,14 +76,14 @@ async function lookAtVerification(
   const operation = await RotationOperation.on(session, task.purpose);
   const status = await operation.verification();
   if (status?.nonce !== task.nonce) {
-    throw new VoidInvitation(`${operation.peer} holds no verification with nonce ${task.nonce}`);
+    throw new VoidInvitation(`${operation.peer} has no verification in progress with nonce ${task.nonce}`);
   }
   const { shares, threshold } = loaded.script as { shares?: number; threshold?: number };
   if (status.shares !== shares || status.threshold !== threshold) {
     throw otherThanScript(`it is for ${status.threshold} of ${status.shares} shares`);
   }
   return [
-    `the new shares take effect with the last of ${status.threshold}; ` + `${operation.peer} counts ${status.progress}`,
+    `the new shares take effect once ${status.threshold} are submitted; ` + `${operation.peer} has ${status.progress}`,
   ];
 }
 
@@ -94,12 +94,12 @@ async function lookAtGeneration(
   const { started, nonce, progress, required } = await readAttempt(session);
   const { name } = session.peer;
   if (!started || nonce !== task.nonce)
-    throw new VoidInvitation(`${name} generates no root token with nonce ${task.nonce}`);
-  return [`a root token, for the plan in the script; ${name} counts ${progress} of ${required} shares`];
+    throw new VoidInvitation(`${name} has no root token generation in progress with nonce ${task.nonce}`);
+  return [`a root token, for the plan in the script; ${name} has ${progress} of ${required} shares`];
 }
 
 function otherThanScript(why: string): QuorateError {
-  return new QuorateError('invitation-invalid', `the operation that runs is not that of the script: ${why}`, {
-    hint: 'Give no share, and tell the others. Somebody has started another operation than the approved one.',
+  return new QuorateError('invitation-invalid', `the operation in progress does not match the script: ${why}`, {
+    hint: 'Do not send your share. Warn the other custodians that an unapproved operation was started.',
   });
 }

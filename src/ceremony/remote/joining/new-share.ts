@@ -22,5 +22,5 @@ export async function assertNewShare(
     otherRosters.find((roster) => identifyShare(roster, share).kind !== 'unknown');
   if (known === undefined) return;
   const message = `the invitation presents your existing share of ${known.cluster} as a new one`;
-  throw new QuorateError('invitation-invalid', message, { hint: 'Nothing was sent. Tell the other custodians.' });
+  throw new QuorateError('invitation-invalid', message, { hint: 'Nothing was sent. Warn the other custodians.' });
 }

@@ -31,7 +31,7 @@ export function joinedNamespace(
   throw new QuorateError(
     'invitation-invalid',
     `the script is not for ${namespace === undefined ? 'the cluster itself' : `the namespace ${namespace}`}`,
-    { hint: 'Give no share. Compare your quorate.yaml with that of the administrator.' },
+    { hint: "Do not send your share. Compare your quorate.yaml with the administrator's." },
   );
 }
 
@@ -51,9 +51,9 @@ export async function compareCluster({ invitation, cluster, signal, loaded }: Jo
     if (seen !== undefined && peer.certificate !== undefined && seen !== peer.certificate) {
       throw new QuorateError(
         'server-identity',
-        `${peer.name} shows another certificate here than to the administrator`,
+        `${peer.name} presents different TLS certificates to you and to the administrator`,
         {
-          hint: 'Give no share. One of you does not speak to the real server, or its certificate was renewed just now.',
+          hint: 'Do not send your share. One of you is not connected to the real server, or its certificate was just renewed.',
         },
       );
     }
@@ -61,8 +61,8 @@ export async function compareCluster({ invitation, cluster, signal, loaded }: Jo
     if (seal.clusterId !== invitation.clusterId) {
       throw new QuorateError(
         'cluster-mismatch',
-        `${peer.name} is of cluster ${seal.clusterId}, the invitation of ${invitation.clusterId}`,
-        { hint: 'Give no share. Compare your quorate.yaml with that of the administrator.' },
+        `${peer.name} belongs to cluster ${seal.clusterId}, but the invitation is for ${invitation.clusterId}`,
+        { hint: "Do not send your share. Compare your quorate.yaml with the administrator's." },
       );
     }
   }
@@ -70,7 +70,7 @@ export async function compareCluster({ invitation, cluster, signal, loaded }: Jo
   if (unknown.length > 0) {
     const names = unknown.map(({ name }) => name).join(', ');
     throw new QuorateError('cluster-mismatch', `your quorate.yaml has no peer called ${names}`, {
-      hint: 'Get the newest quorate.yaml of this cluster from where it is reviewed, not with the invitation.',
+      hint: 'Get the latest quorate.yaml from your reviewed source. Do not use a copy sent with the invitation.',
     });
   }
   return surveys;
@@ -79,8 +79,8 @@ export async function compareCluster({ invitation, cluster, signal, loaded }: Jo
 /** The error when the operation of an invitation is no longer on the server. */
 export class VoidInvitation extends QuorateError {
   constructor(why: string) {
-    super('not-ready', `${why}. No share was asked for`, {
-      hint: 'This invitation is void, or not for now. Ask the administrator for the newest one.',
+    super('not-ready', `${why}. No share was requested`, {
+      hint: 'This invitation is not current. Ask the administrator for the newest one.',
     });
   }
 }

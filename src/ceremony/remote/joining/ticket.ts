@@ -36,7 +36,7 @@ export function parseOpenTicket(plaintext: Secret, ceremony: string, custodian: 
     return Secret.fromText(found.token);
   }
   throw new QuorateError('invitation-invalid', 'the message in the invitation is not your ticket for this ceremony', {
-    hint: 'Give no share, and call the administrator.',
+    hint: 'Do not send your share. Call the administrator.',
   });
 }
 
@@ -59,11 +59,11 @@ export async function openTicket(
     text.wipe();
   }
   if (!v.is(wrapped, found) && !v.is(opened, found)) {
-    throw new QuorateError('file-invalid', `${file} is no ticket`, { hint: 'quorate custodian ticket writes them.' });
+    throw new QuorateError('file-invalid', `${file} is not a ticket`, { hint: 'Ask the administrator for a file from quorate custodian ticket.' });
   }
   if (found.ceremony !== whose.ceremony || found.holder !== whose.custodian) {
-    throw new QuorateError('file-invalid', `this ticket is ${found.holder}'s, for ${found.ceremony}`, {
-      hint: 'Ask the administrator for yours, for this ceremony.',
+    throw new QuorateError('file-invalid', `this ticket was issued to ${found.holder}, for the ceremony ${found.ceremony}`, {
+      hint: 'Ask the administrator for your own ticket for this ceremony.',
     });
   }
   if ('token' in found) return Secret.fromText(found.token);
@@ -84,17 +84,17 @@ async function unwrap(peer: Peer, ticket: WrappedTicket): Promise<Secret> {
   const wrapping = Secret.fromText(ticket.wrapped);
   try {
     const look = await anonymous.request('POST', 'sys/wrapping/lookup', { token: wrapping });
-    if (look.status !== 200) throw theft('it is not valid any more');
+    if (look.status !== 200) throw theft('its wrapping token is no longer valid');
     const expected = `auth/token/create/${roleName(ticket.ceremony, ticket.holder)}`;
     if (payloadOf(look)['creation_path'] !== expected || ticket.path !== expected) {
-      throw theft('it was not made for you in this ceremony');
+      throw theft('it was not issued to you for this ceremony');
     }
     const session = peer.session(wrapping);
     try {
       const reply = await session.request('POST', 'sys/wrapping/unwrap');
       const { auth } = (reply.body ?? {}) as { auth?: { client_token?: unknown } };
-      if (reply.status !== 200) throw theft('somebody opened it a moment ago');
-      if (typeof auth?.client_token !== 'string') throw theft('there is something else than a token in it');
+      if (reply.status !== 200) throw theft('another client has just unwrapped it');
+      if (typeof auth?.client_token !== 'string') throw theft('it does not contain a token');
       return Secret.fromText(auth.client_token);
     } finally {
       session.close();
@@ -105,7 +105,7 @@ async function unwrap(peer: Peer, ticket: WrappedTicket): Promise<Secret> {
 }
 
 function theft(why: string): QuorateError {
-  return new QuorateError('ticket-opened', `this ticket cannot be opened: ${why}`, {
-    hint: 'Unless it has expired, somebody else has opened it: tell the administrator at once, who ends all tickets and issues new ones.',
+  return new QuorateError('ticket-opened', `this ticket cannot be unwrapped: ${why}`, {
+    hint: 'Unless it has expired, another person has used it. Ask the administrator immediately to revoke all tickets and issue new ones.',
   });
 }

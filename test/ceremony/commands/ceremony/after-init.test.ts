@@ -65,6 +65,6 @@ it('says where the new roster is when that of another cluster is in its place, w
   const others = renderRoster(rosterOf(new QuorumServers()));
   await writeFile(place, others);
   expect(await after()).toEqual({});
-  expect(warned.join()).toContain('put records/one/roster.yaml in its place');
+  expect(warned.join()).toContain('replace it with records/one/roster.yaml');
   expect(await readFile(place, 'utf8')).toBe(others);
 });

@@ -72,7 +72,7 @@ async function resumed(): Promise<TestTerminal> {
 
 /** The record has the receipt by then. */
 const taken = (desk: TestTerminal, { name }: Custodian): Promise<unknown> =>
-  desk.waitFor(new RegExp(`receipt of ${name}: peer-1: counted`));
+  desk.waitFor(new RegExp(`receipt of ${name}: peer-1: share accepted`));
 
 describe('a drill of recovery shares', () => {
   it('is cancelled on the servers when nobody hands in another receipt for too long', async () => {
@@ -104,7 +104,7 @@ describe('a drill of recovery shares', () => {
     expect((await desk.exit).code, desk.screen()).toBe(0);
     expectNothingOf(desk, ...apart.live.shares);
     expect(await underWay(apart.live, INIT)).toEqual([]);
-    expect((await events('exception')).at(-1)).toMatchObject({ happened: '1 did not come' });
+    expect((await events('exception')).at(-1)).toMatchObject({ happened: '1 did not arrive' });
     // Only who has signed is named.
     const proved = (await events('check')).find(({ code }) => code === 'drill');
     expect(proved).toMatchObject({ ok: true, facts: { givers: 'Alice' } });
@@ -135,7 +135,7 @@ describe('a rotation of the recovery key', () => {
 
     desk = await resumed();
     const prove = await invitationTo(apart, 'prove', seen);
-    await desk.waitFor('receipt of Cleo, for an invitation that is over');
+    await desk.waitFor('receipt of Cleo, for an earlier invitation');
     await handIn(apart, await joinWith(alice, prove, '--keep', fresh.get(alice) ?? ''));
     await waitUntil('Alice has proved', async () => (await events('share.proved')).length === 1);
     await dies(desk);

@@ -70,7 +70,7 @@ describe('a root token', () => {
     const lostShare = await loseShare(apart, alice, first, /generate-root(?:-token)?\/update$/, '--ticket', hers);
     expect([lostShare.status, errorCode(lostShare)]).toEqual([2, 'outcome-unknown']);
     await handIn(apart, await joinWith(alice, first, '--ticket', hers));
-    await desk.waitFor(/receipt of Alice: peer-\d: counted, 1 count/);
+    await desk.waitFor(/receipt of Alice: peer-\d: share accepted, 1 so far/);
     const thief = await tryToJoin(alice, first, '--ticket', stolen, '--receipt', 'thief.receipt');
     expect([thief.status, errorCode(thief)]).toEqual([4, 'ticket-opened']);
     await expectConfined(hers, first);
@@ -105,7 +105,7 @@ describe('a root token', () => {
     expect(record.filter(({ event }) => event === 'token.revoked')).toHaveLength(2);
     expect(record.flatMap((one) => (one.event === 'share.refused' ? [one.reason] : []))).toEqual(['receipt-mismatch']);
     // The tickets went with the ceremony.
-    expect(desk.screen()).toContain('The tickets of this ceremony are ended.');
+    expect(desk.screen()).toContain("This ceremony's tickets are revoked.");
     const policies = await callPeer(shared().cluster, leader, 'LIST', 'sys/policies/acl', { token });
     expect(JSON.stringify(policies.body)).not.toContain('quorate-ticket-');
     await expectAlertsOnlyForForgedTickets();

@@ -46,7 +46,7 @@ describe('an unseal', () => {
     const [alice, bo, cleo] = apart.people;
     const desk = administrate(apart, 'unseal');
     const { file, words, invitation } = await invitationTo(apart, 'collect');
-    await desk.waitFor('compare them on the telephone');
+    await desk.waitFor('compare them by telephone');
 
     const first = joins(alice, file, '--once');
     await first.waitFor(asks('Does the administrator read the same words'));
@@ -66,13 +66,13 @@ describe('an unseal', () => {
     const { bytes } = parseReceipt(own);
     const signature = await sshKeygen.sign({ key: cleo.sshKeyFile, namespace: RECEIPT_NAMESPACE, bytes });
     desk.enter(renderReceipt({ bytes, signature }));
-    await desk.waitFor('in the name of Alice, and was signed by Cleo');
+    await desk.waitFor('in the name of Alice was signed by Cleo');
     desk.enter(own.slice(0, -40));
-    await desk.waitFor('that is not a receipt');
+    await desk.waitFor('the input is not a receipt');
     desk.enter(own);
     await desk.waitFor(/receipt of Alice/);
     desk.enter(own);
-    await desk.waitFor("Alice's receipt is here already");
+    await desk.waitFor("Alice's receipt was already received");
 
     await handIn(apart, await joinWith(bo, { file, words, invitation }));
     expect((await desk.exit).code, desk.screen()).toBe(0);

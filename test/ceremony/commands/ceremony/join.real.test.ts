@@ -225,11 +225,11 @@ describe('an open join', () => {
     const desk = administrate('ceremony', 'resume', (await lastRecord(company.desk.cwd)).folder);
     await confirmWords(terminal, desk);
     expect(await wordsOn(desk)).not.toBe(await wordsOn(killed));
-    await terminal.waitFor(asks('Give it'));
+    await terminal.waitFor(asks('Send it'));
     terminal.enter('n');
     await terminal.waitFor('Your share was not sent');
     terminal.enter('again');
-    await terminal.waitFor(asks('Give it'));
+    await terminal.waitFor(asks('Send it'));
     await Promise.all([attend(terminal, alice, desk), attend(joinOn(bo, company.handover), bo, desk)]);
     await expectExit(desk, 0);
     await expectCleanCluster(6);
@@ -277,7 +277,7 @@ describe('an open join', () => {
       await confirmWords(terminal, desk);
       await terminal.waitFor(asks('Passphrase of'));
       terminal.enter(laptop.passphrase);
-      await terminal.waitFor('Your receipt cannot travel by itself');
+      await terminal.waitFor('Your receipt cannot be delivered automatically');
       terminal.enter('receipt');
       desk.enter(/^quorate-receipt:\S+/m.exec(await terminal.waitFor(/^quorate-receipt:/m))?.[0] ?? '');
       await desk.waitFor(`receipt of ${laptop.name}`);

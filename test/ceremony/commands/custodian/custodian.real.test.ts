@@ -94,7 +94,7 @@ describe('custodian decrypt', () => {
     }
     const dead = await custodian(['decrypt', 'issued-1/alice.pgp']);
     expect(dead).toMatchObject({ status: 0, stdout: `${sampleText(1)}\n` });
-    expect(dead.stderr).toContain('This share is void, and opens nothing. Take the one in issued-2/');
+    expect(dead.stderr).toContain('This share was discarded, and is not valid. Use the share in issued-2/');
     expect((await custodian(['decrypt', 'issued-2/alice.pgp'])).stderr).toBe('');
   });
 
@@ -208,7 +208,7 @@ describe('custodian enroll', () => {
     const late = ['enroll', '--merge', 'roster.yaml', 'Al.claim.yaml', 'Cl.claim.yaml', '--output'];
     expect(errorCode(await custodian([...late, 'new.yaml']))).toBe('file-exists');
     const grown = await custodian([...late, 'roster.yaml']);
-    expect(grown).toMatchObject({ status: 0, stderr: '3 listed, 0 still unlisted.\nWrote roster.yaml: review it.\n' });
+    expect(grown).toMatchObject({ status: 0, stderr: 'Shares in the roster: 3 listed, 0 still unlisted.\nWrote roster.yaml: review it.\n' });
     expect(await loadRoster(at('roster.yaml'))).toEqual(await loadRoster(at('new.yaml')));
   });
 

@@ -185,6 +185,6 @@ describe('a key that age protects', () => {
     stock(laptop, 'ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-f', 'id']);
     const recipient = (await readFile(join(laptop.folder, 'id.pub'), 'utf8')).trim();
     const { status, stderr } = await laptop.run(...INIT, '--age-recipient', recipient);
-    expect([status, stderr]).toEqual([0, expect.stringContaining('Not tested')]);
+    expect([status, stderr]).toEqual([0, expect.stringContaining('Unlocking this key was not tested')]);
   });
 });

@@ -46,9 +46,9 @@ it('initialises, unseals and signs with custodian keys, and no gpg on the laptop
     env: { GNUPGHOME: crew[0]?.gnupgHome ?? '' },
   });
   for (const custodian of [alice, bo]) {
-    await room.waitFor(asks(`${custodian.name}, how do you prove`));
+    await room.waitFor(asks(`${custodian.name}, where will you decrypt`));
     room.press('down', 'enter');
-    await room.waitFor(asks('The line that it printed'));
+    await room.waitFor(asks('Proof printed by that command'));
     const issued = join((await lastRecord(desk)).folder, 'issued', `${custodian.name.toLowerCase()}.pgp`);
     const proof = await custodian.run('custodian', 'decrypt', issued, '--proof', ...custodian.unlock);
     expect(proof.stderr).toContain(`Stored ${custodian.name}'s share of prod, generation 1`);

@@ -175,7 +175,7 @@ describe('quorate snapshot restore --in-place, from before a rotation', () => {
     const unconfirmed = await desk.resume(...desk.shares);
     expect(unwrap(unconfirmed.stderr)).toContain('was not confirmed again');
     const ended = await desk.run('snapshot', 'restore', file, ...IN_PLACE, ...command, ...desk.shares);
-    expect(unwrap(ended.stderr)).not.toContain('rather resume it');
+    expect(unwrap(ended.stderr)).not.toContain('Consider resuming it');
     expect(ended.status, ended.stderr).toBe(0);
     expect([await standings(old), await valueOf(old)]).toEqual([[OPEN, OPEN, OPEN], 'in the snapshot']);
     expect(await loadRoster(join(desk.folder, 'prod.roster.yaml'))).toEqual(before.roster);

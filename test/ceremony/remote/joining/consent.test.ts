@@ -47,7 +47,7 @@ describe('the overview of a rotation', () => {
     const swapped = [custodians[0], { name: 'Bo Example', pgp: { fingerprint: pgp(8) } }, { name: 'Mallory' }];
     expect(describeChanges({ threshold: 3, custodians: swapped }, roster)).toEqual([
       'new custodians: Mallory',
-      'keys that your roster does not have: Bo Example',
+      'keys that differ from your roster: Bo Example',
       'no new share for Cleo Example',
       'the threshold was 2',
     ]);

@@ -39,17 +39,17 @@ export class Consent {
     const agreed = this.#oldShare;
     this.#oldShare = undefined;
     if (agreed !== undefined && testsOldShare(invitation, name, agreed)) {
-      this.#say(`As you agreed, your old share goes to the servers, ${use}.`);
+      this.#say(`As you agreed, your old share will be sent to the servers, ${use}.`);
       return 'yes';
     }
     const oldShare = oldShareToTest(invitation, loaded, this.#ownRoster, name);
-    this.#say(`Your ${await this.#nameShare(invitation)} goes to the servers, ${use}.`);
-    if (oldShare !== undefined) this.#say('After that your old share goes to them, to show that it no longer works.');
+    this.#say(`Your ${await this.#nameShare(invitation)} will be sent to the servers, ${use}.`);
+    if (oldShare !== undefined) this.#say('Then your old share will be sent, to verify that it no longer works.');
     let decision: Decision = 'yes';
     if (keys.needsPassphrase()) {
       this.#say('Enter your passphrase to agree, or press Ctrl-C to refuse.');
       await keys.unlock();
-    } else decision = await this.#confirm(oldShare === undefined ? 'Give it?' : 'Give both?', invitation);
+    } else decision = await this.#confirm(oldShare === undefined ? 'Send it?' : 'Send both?', invitation);
     if (decision === 'yes') this.#oldShare = oldShare;
     return decision;
   }

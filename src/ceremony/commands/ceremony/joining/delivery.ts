@@ -49,7 +49,7 @@ export class Delivery {
         await this.#channels.poll();
       }
     });
-    if (!inbox.isOpen(invitation)) throw new VoidInvitation('other custodians have given enough shares');
+    if (!inbox.isOpen(invitation)) throw new VoidInvitation('other custodians have submitted enough shares');
   }
 
   async start(invitation: SignedInvitation, file: string, line: string): Promise<void> {
@@ -76,7 +76,7 @@ export class Delivery {
     if (inbox.hasReceived(invitation, this.#setting.participant.name)) {
       this.#say('The administrator has your receipt. Leave this window open.');
     } else if (refusal !== undefined) {
-      this.#say(`The administrator has refused your receipt (${refusal.code}). Call them.`);
+      this.#say(`The administrator's machine rejected your receipt (${refusal.code}). Call the administrator.`);
     } else if (inbox.isOpen(invitation)) {
       outgoing.isSettled = false;
       outgoing.isSent ||= await this.#channels.send(invitation, file, line);
@@ -95,7 +95,7 @@ export class Delivery {
     outgoing.isHandedOver = true;
     const problem = outgoing.isSent
       ? 'The administrator has not confirmed your receipt.'
-      : 'Your receipt cannot travel by itself.';
+      : 'Your receipt cannot be delivered automatically.';
     this.#say(`${problem} It contains no share. Type "receipt" to print it for a chat, or send this file:`);
     output.say(shownPath(cwd, outgoing.file));
     this.#say('Paste the next invitation here, or the name of its file. Type "stop" when the ceremony is over.');

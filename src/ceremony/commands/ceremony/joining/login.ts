@@ -102,8 +102,8 @@ export class CustodianLogin {
         const message = `your ticket in the invitation cannot be decrypted: ${ticketError.message}`;
         throw new QuorateError(ticketError.code, message, { hint: ticketError.hint });
       }
-      throw new QuorateError('token-missing', 'the server wants a token, and the invitation has no ticket for you', {
-        hint: 'Ask the administrator for a ticket and name it with --ticket, or describe a login of your own under auth in quorate.yaml.',
+      throw new QuorateError('token-missing', 'the server requires a token, and the invitation has no ticket for you', {
+        hint: 'Ask the administrator for a ticket and pass it with --ticket, or configure your own auth method under auth in quorate.yaml.',
       });
     }
   }

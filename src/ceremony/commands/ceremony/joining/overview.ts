@@ -45,7 +45,7 @@ export async function confirmSession(
     });
     if (/^y/i.test(typed)) break;
     if (!/^s/i.test(typed)) {
-      throw new QuorateError('cancelled', 'the words were not the same, or not compared; no share was given');
+      throw new QuorateError('cancelled', 'the verification words were not confirmed; no share was sent');
     }
     showScript(output, invitation.script);
     showWords(output, invitation);
@@ -82,9 +82,9 @@ function showOverview(
     const changes = describeChanges(loaded.script, ownRoster);
     if (changes.length > 0) row('changes', changes.join('; '), warn);
     else if (ownRoster !== undefined)
-      row('changes', 'none: the custodians, keys and threshold are those of your roster');
+      row('changes', 'none: the custodians, keys and threshold match your roster');
   }
-  if (reviewed === undefined) row('script', 'not among the files beside your quorate.yaml', warn);
+  if (reviewed === undefined) row('script', 'matches no script file beside your quorate.yaml', warn);
   else row('script', `the same as your ${shownPath(cwd, reviewed)}`);
   showWords(output, invitation);
 }
@@ -115,7 +115,7 @@ export function describeChanges(script: object, roster: Roster | undefined): rea
       added.map(({ name }) => name),
     ),
     ...describe(
-      'keys that your roster does not have:',
+      'keys that differ from your roster:',
       rekeyed.map(({ name }) => name),
     ),
     ...describe(

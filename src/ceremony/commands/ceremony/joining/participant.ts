@@ -54,8 +54,8 @@ export async function identify(
   const listed = listPeople(invitation, loaded).find(({ ssh }) => signingKeys.some((one) => one.fingerprint === ssh));
   const name = as ?? listed?.name ?? identity?.name;
   if (name === undefined) {
-    throw new QuorateError('usage', 'the ceremony lists no custodian with this SSH key', {
-      hint: 'Give your name with --as, as the roster has it.',
+    throw new QuorateError('usage', 'no custodian of this ceremony has this SSH key', {
+      hint: 'Give your name with --as, as it appears in the roster.',
     });
   }
   const home = custodianHome(context.env);
@@ -92,11 +92,11 @@ export function chooseSigningKey({ name, signingKeys }: Participant, listed: str
   const match = signingKeys.find(({ fingerprint }) => fingerprint === listed);
   if (match !== undefined) return match;
   const [own] = signingKeys;
-  throw new QuorateError('key-unusable', `${own?.label ?? 'this'} is not the SSH key that is known for ${name}`, {
+  throw new QuorateError('key-unusable', `${own?.label ?? 'this'} is not the SSH key registered for ${name}`, {
     hint:
       listed === undefined
-        ? 'None is known: have it put on the roster (custodian enroll --ssh-key).'
-        : `Known is ${listed}, this key is ${own?.fingerprint ?? 'another'}. Name the known key with --key.`,
+        ? 'No SSH key is registered. Add yours to the roster with custodian enroll --ssh-key.'
+        : `Pass the registered key with --key. Its fingerprint is ${listed}; this key's is ${own?.fingerprint ?? 'different'}.`,
   });
 }
 

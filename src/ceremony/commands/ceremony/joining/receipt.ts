@@ -11,8 +11,8 @@ export function showReceipt(context: Context, journal: Journal, body: ReceiptBod
     '',
     ...answerLines(body).map((text) => `  ${text}`),
     '',
-    `Hand this receipt to the administrator, as the file ${file}`,
-    `or as this one line. ${body.piece === undefined ? 'There is no share in it.' : 'Only the restoring node can decrypt your piece.'}`,
+    `Send this receipt to the administrator, as the file ${file}`,
+    `or as this one line. ${body.piece === undefined ? 'It contains no share.' : 'Only the restoring node can decrypt your piece.'}`,
     '',
     line,
   ]);

@@ -43,8 +43,8 @@ export async function joinRestore(
   const { header } = signed.manifest;
   const script = loaded.script as Partial<RestoreShareScript>;
   if (script.ceremony !== 'restore-share' || script.wallet !== header.wallet || script.node !== header.node) {
-    throw new QuorateError('invitation-invalid', 'the invitation asks for a backup that its script does not name', {
-      hint: 'Give no piece, and call the administrator.',
+    throw new QuorateError('invitation-invalid', 'the invitation requests a different backup from the one in its script', {
+      hint: 'Do not send your backup piece. Call the administrator.',
     });
   }
   const { wallet } = await knownWallet(context, header.wallet, { 'accept-shared-root': true });
@@ -54,11 +54,11 @@ export async function joinRestore(
   const key = participant.signingKeys.find(({ fingerprint }) => fingerprint === custodian.ssh);
   if (key === undefined) {
     const label = participant.signingKeys[0]?.label ?? 'this';
-    throw new QuorateError('key-unusable', `${label} is not the SSH key that the backup has for ${custodian.name}`, {
+    throw new QuorateError('key-unusable', `${label} is not the SSH key that the backup lists for ${custodian.name}`, {
       hint:
         custodian.ssh === undefined
-          ? 'It has none, so you can only take part at the node.'
-          : `Its fingerprint is ${custodian.ssh}.`,
+          ? 'The backup lists no SSH key for you, so take part in person at the node.'
+          : `Use the key with the fingerprint ${custodian.ssh}.`,
     });
   }
   const journal = journalAt(options.receipt ?? join(context.cwd, receiptName(invitation, custodian.name)), invitation);
@@ -92,8 +92,8 @@ async function readPiece(
   if (source !== undefined) return readShareSource(context, gpg, source, options);
   const message = Buffer.from(messages.find(({ holder }) => holder === name)?.ciphertext ?? '', 'base64');
   if (sha256(message) === encrypted) return gpg.decrypt(message, options);
-  throw new QuorateError('invitation-invalid', `the invitation does not have the piece of ${name}`, {
-    hint: 'Give your file from another copy of the backup with --share-file.',
+  throw new QuorateError('invitation-invalid', `the invitation does not contain the backup piece of ${name}`, {
+    hint: 'Use --share-file with your file from another copy of the backup.',
   });
 }
 
@@ -106,13 +106,13 @@ function showRequest(
   const { wallet, node, epoch } = manifest.header;
   const rows = [
     ['ceremony', invitation.ceremony],
-    ['invited by', invitation.administrator ?? 'an administrator who gave no name'],
-    ['backup', `${node} of ${wallet}, epoch ${epoch}, made on ${manifest.created.slice(0, 10)}`],
+    ['invited by', invitation.administrator ?? 'an unnamed administrator'],
+    ['backup', `${node} of ${wallet}, epoch ${epoch}, created on ${manifest.created.slice(0, 10)}`],
     [
       'purpose',
-      script.trial === true ? 'a trial: the share is opened and checked' : 'the share is stored on the node again',
+      script.trial === true ? 'a trial: the share is only decrypted and verified' : 'the share is restored to the node',
     ],
-    ['recipient', `${node}, with the signing key in your quorate.yaml`],
+    ['recipient', `${node}, verified with its signing key in your quorate.yaml`],
     ['words', invitationWords(invitation).join(' ')],
   ] as const;
   output.say();

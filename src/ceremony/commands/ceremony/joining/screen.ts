@@ -25,7 +25,7 @@ export function showInvitation(
   output.say();
   row('ceremony', invitation.ceremony);
   row('invited', `${custodian}${invitation.administrator === undefined ? '' : `, by ${invitation.administrator}`}`);
-  row('cluster', `${invitation.clusterId ?? 'sealed: it does not tell its id'}, ${cluster.peers.length} peers`);
+  row('cluster', `${invitation.clusterId ?? 'ID unknown while sealed'}, ${cluster.peers.length} peers`);
   row('script', scriptDigest(invitation));
   showScript(output, invitation.script);
   for (const [index, { id, title }] of kind.steps(script, new Map()).entries()) {
@@ -54,11 +54,11 @@ export function showScript(output: Context['output'], script: string): void {
 export async function agree({ prompts }: Context, invitation: Invitation, words: string | undefined): Promise<void> {
   if (words !== undefined) {
     if (saysWords(words, invitation)) return;
-    throw new QuorateError('invitation-invalid', 'those are not the words of this invitation', {
-      hint: 'Give no share. The invitation was changed on its way, or is not the newest one.',
+    throw new QuorateError('invitation-invalid', 'the verification words do not match this invitation', {
+      hint: 'Do not send your share. The invitation was modified in transit, or is out of date.',
     });
   }
   const question = 'Does the administrator read the same words to you?';
   if (await prompts.confirm(question, { instead: '--words "WORDS"' })) return;
-  throw new QuorateError('cancelled', 'the words were not the same, or not compared; no share was given');
+  throw new QuorateError('cancelled', 'the verification words were not confirmed; no share was sent');
 }

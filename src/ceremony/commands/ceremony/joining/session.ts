@@ -147,7 +147,7 @@ export class JoinSession {
         waitForTurn: () => this.#delivery.waitForTurn(invitation),
       });
       if (receipt.body.give === 'proof')
-        this.#say('You can read your new share. It is stored, still encrypted to you.');
+        this.#say('Your new share was decrypted successfully. It is stored, encrypted to you.');
       else for (const line of answerLines(receipt.body)) this.#say(line);
       await this.#delivery.start(invitation, journal.file, receipt.line);
       return 'done';
@@ -174,7 +174,7 @@ export class JoinSession {
     if (when === 'if needed' && this.#ticketOf === undefined && this.#channels.sharesFolder(invitation)) return;
     this.#ticketOf = invitation;
     if (when === 'if needed' && participant.keys.needsPassphrase()) {
-      this.#say('Your passphrase opens your ticket, which fetches the next steps. No share is sent.');
+      this.#say('Your passphrase decrypts your ticket, which is used to fetch the next steps. No share is sent.');
     }
     try {
       const token = await login.openEnclosedTicket(invitation);
@@ -184,7 +184,7 @@ export class JoinSession {
     } catch (error) {
       assertFault(error);
       if (error.code !== 'share-undecryptable' && error.code !== 'program-missing') throw error;
-      this.#say(`Your ticket cannot be decrypted: ${error.message}. Later invitations must come as files.`);
+      this.#say(`Your ticket cannot be decrypted: ${error.message}. You will need later invitations as files.`);
     }
   }
 
@@ -198,7 +198,7 @@ export class JoinSession {
     this.#say(
       failure === 'denied'
         ? 'Your ticket no longer works: the ceremony has ended or was stopped.'
-        : 'The cluster is sealed or unreachable, so invitations cannot arrive by themselves.',
+        : 'The cluster is sealed or unreachable, so invitations cannot be fetched automatically.',
     );
     this.#say(
       'Ask the administrator for the latest invitation, and paste it or the name of its file here. Type "stop" to leave.',
@@ -213,7 +213,7 @@ export class JoinSession {
     if (word === 'receipt') this.#delivery.print();
     else if (word === 'again' && this.#current?.state === 'declined') this.#current.state = 'new';
     else if (!(await this.#addTyped(line ?? ''))) {
-      this.#say('That is not an invitation or its file. Other answers are "receipt", "again" and "stop".');
+      this.#say('That is not an invitation or an invitation file. You can also type "receipt", "again" or "stop".');
     }
     return undefined;
   }
@@ -241,7 +241,7 @@ export class JoinSession {
     if (state === 'complete' && roster !== undefined) await markLive(home, roster);
     await this.#channels.mailbox?.submit(farewellLine(session.key, name));
     if (state === 'stopped') {
-      throw new QuorateError('ceremony-interrupted', 'the administrator has stopped the ceremony before its end', {
+      throw new QuorateError('ceremony-interrupted', 'the administrator stopped the ceremony before it was complete', {
         hint: 'Keep your old and new shares. When the ceremony is resumed, join with its new invitation.',
       });
     }

@@ -35,7 +35,7 @@ export async function join(context: Context, options: JoinOptions): Promise<void
   const keys = await openCustodianKeys(context);
   try {
     if (keys.identity === undefined && options.key === undefined) {
-      throw new QuorateError('usage', 'this machine has no custodian key, and no SSH key is named', {
+      throw new QuorateError('usage', 'this machine has no custodian key, and no SSH key was given with --key', {
         hint: 'With your own gpg and SSH keys: quorate ceremony join INVITATION --key ~/.ssh/id_ed25519',
       });
     }
@@ -89,7 +89,7 @@ async function joinSession(
     const end = await new JoinSession(setting, invitation, { channels, ownRoster, source: options.source }).run();
     if (end.kind === 'ended') return undefined;
     context.output.say();
-    context.output.say('The ceremony was resumed, with new words.');
+    context.output.say('The ceremony was resumed, with new verification words.');
     return end.next;
   });
 }
@@ -132,8 +132,8 @@ async function waitInFolder(
   { once }: JoinOptions,
 ): Promise<Invitation> {
   if (once) {
-    throw new QuorateError('usage', 'a join for one step needs the file of the invitation, not a folder', {
-      hint: 'A join stays open only at a terminal, and without --once, --words, --receipt, --keep and --share-fd.',
+    throw new QuorateError('usage', 'joining for a single step requires an invitation file, not a folder', {
+      hint: 'To wait in a folder, run at a terminal, without --once, --words, --receipt, --keep or --share-fd.',
     });
   }
   for (let polls = 0; ; polls += 1) {
@@ -150,8 +150,8 @@ async function waitInFolder(
 async function readInvitation({ prompts, output }: Context, file: string | undefined): Promise<Invitation> {
   if (file !== undefined) return parseInvitation(await readText(file));
   if (!prompts.interactive) {
-    throw new QuorateError('terminal-needed', 'there is no terminal to paste an invitation at', {
-      hint: 'Name its file: quorate ceremony join INVITATION.',
+    throw new QuorateError('terminal-needed', 'cannot prompt for an invitation without a terminal', {
+      hint: 'Pass the invitation file: quorate ceremony join INVITATION.',
     });
   }
   output.say('Paste the invitation (it is not shown):');

@@ -87,7 +87,7 @@ export async function answerInvitation(
   let body: ReceiptBody;
   if (message !== undefined)
     body = await proveShare(participant, joining, message.ciphertext, { ...options, otherRosters });
-  else if (roster === undefined) throw new QuorateError('bug', 'neither a share nor a proof is wanted');
+  else if (roster === undefined) throw new QuorateError('bug', 'the invitation requests neither a share nor a proof');
   else {
     const { wanted } = invitation;
     const share = await options.readShare({ roster, otherRosters, clusterNames, wanted });
