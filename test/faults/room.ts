@@ -80,15 +80,15 @@ class Room {
     const [, who, which] = /^\? (\S+), your ((?:old |new )?)share \(hidden/.exec(question) ?? [];
     if (who !== undefined) {
       terminal.enter(await this.#share(who, (which ?? '').trim()));
-    } else if (question.includes('who gives it?') && this.#refusals() > 1) {
+    } else if (question.includes('who submits it?') && this.#refusals() > 1) {
       // The last choice: nobody.
       terminal.press('up', 'enter');
-    } else if (/how do you prove|who gives it\?|^\? File with the share \(/.test(question)) {
+    } else if (/where will you decrypt|who submits it\?|^\? File with the share \(/.test(question)) {
       terminal.press('enter');
     } else if (question.startsWith('? Press enter when it is done')) {
       await this.#act(this.#instruction());
       terminal.press('enter');
-    } else if (question.includes('shares were given before this')) {
+    } else if (question.includes('shares were already submitted')) {
       terminal.press('down', 'enter');
     } else if (this.#wanted() !== undefined) {
       terminal.enter(this.#wanted() ?? '');
@@ -104,7 +104,7 @@ class Room {
   /** The word to type to go on, at the end of a question that may be longer than a line. */
   #wanted(): string | undefined {
     const screen = lastQuestion(this.#terminal.screen());
-    return / Type (\S+) to go on:/.exec(screen)?.[1];
+    return / Type (\S+) to continue:/.exec(screen)?.[1];
   }
 
   async #share(who: string, which: string): Promise<string> {

@@ -263,7 +263,7 @@ describe('an initialisation', () => {
     await writeFile(join(cwd, 'init.yaml'), initScriptText(crew, lab));
     const run = (args: readonly string[]): Promise<Ended> => quorateHere(args, { cwd });
     const complete = (args: readonly string[]): Promise<string> =>
-      answerUntilExit(typeQuorate(args, { cwd }), [[/who gives it\?|\(hidden|File with the share/, () => '']]);
+      answerUntilExit(typeQuorate(args, { cwd }), [[/who submits it\?|\(hidden|File with the share/, () => '']]);
     return { cwd, run, complete };
   }
 

@@ -135,7 +135,7 @@ const desks = new Map<string, TestTerminal>();
 export function administrate({ desk, env = {} }: Desk, ...args: readonly string[]): TestTerminal {
   const terminal = typeQuorate([...args, '--remote', 'handover'], { cwd: desk, env });
   desks.set(desk, terminal);
-  void terminal.waitFor(asks('Do they have logins')).then(
+  void terminal.waitFor(asks('Do they have their own credentials')).then(
     () => {
       terminal.enter('y');
     },

@@ -40,7 +40,7 @@ export function givingShares(
 ): readonly Answer[] {
   const findShare = (holder: string): string => shares[HOLDERS.findIndex((one) => one === holder)] ?? '';
   return [
-    [/who gives it\?/, () => ''],
+    [/who submits it\?/, () => ''],
     [/^\? (.+?), your new share \(hidden/, ([, holder = '']) => newShares.get(holder) ?? ''],
     [/^\? (.+?), your .*\(hidden/, ([, holder = '']) => findShare(holder)],
     [/Type unlisted/, () => 'unlisted'],

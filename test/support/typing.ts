@@ -14,7 +14,7 @@ export const asks = (question: string): RegExp => new RegExp(`^\\? ${question}`,
 
 /** Chooses the custodian who is so many lines down, and types their share. */
 export async function typeShare(terminal: TestTerminal, which: string, share: string, down = 0): Promise<void> {
-  await terminal.waitFor(asks(`Share ${which}: who gives it\\?`));
+  await terminal.waitFor(asks(`Share ${which}: who submits it\\?`));
   for (let line = 0; line < down; line += 1) terminal.press('down');
   terminal.press('enter');
   await terminal.waitFor(asks('.*\\(hidden'));

@@ -129,7 +129,7 @@ describe('a new root key of a cluster that unseals itself', () => {
       people: {
         say: (line) => {
           said.push(line);
-          if (diesBeforeInviting && line.includes('no SSH key is known')) sitting.dieIn(0);
+          if (diesBeforeInviting && line.includes('no SSH key is registered')) sitting.dieIn(0);
         },
       },
       get peers() {

@@ -237,7 +237,7 @@ describe('shares restore at a terminal', () => {
     );
     const terminal = typeQuorate(restoreWords(wallet, backup), { cwd: wallet.folder, env: custodians.env });
     const answer = async (name: string, text = ''): Promise<void> => {
-      await terminal.waitFor(asks('.*who gives it\\?'));
+      await terminal.waitFor(asks('.*who submits it\\?'));
       terminal.press('enter');
       await terminal.waitFor(asks(`${name}, your .*\\(hidden`));
       terminal.enter(text);
