@@ -39,7 +39,7 @@ export interface Initialised {
 export async function rehearseCeremony(script: CommonScript, initialised: Initialised): Promise<string> {
   const { stage, cluster, peers, everybody, keyService, say, signal } = initialised;
   const run = { cluster: { name: REHEARSAL_CLUSTER, peers }, signal, login: (peer: Peer) => stage.login(peer) };
-  say('Waiting until all peers are voters');
+  say('Waiting until all peers are Raft voters');
   // The ceremony's own preflight reports a cluster that is still not healthy then.
   await withActive(run, (session) => votersHealthy(run, session, VOTERS_TIMEOUT_MS));
   const failedRotation = script.ceremony === 'recover' ? await breakRotationOff(initialised) : undefined;
@@ -51,11 +51,11 @@ export async function rehearseCeremony(script: CommonScript, initialised: Initia
   const savedSnapshot = script.ceremony.endsWith('-snapshot') ? await saveStandIn(script, initialised) : undefined;
   let stanzas: MigrationStanzas | undefined;
   if (script.ceremony === 'migrate-seal' && keyService !== undefined) {
-    say('A transit seal stands in for each seal of the script that is not shamir: your stanzas are not tried');
+    say("Using a transit seal in place of each of the script's auto-unseal seals: your seal stanzas are not tested");
     stanzas = migrationStanzas(script as MigrateSealScript, keyService);
   }
   const [first] = stage.holders;
-  if (first !== undefined) say(`The encrypted shares of the made-up custodians are in ${dirname(first.shareFile)}`);
+  if (first !== undefined) say(`The simulated custodians' encrypted shares are in ${dirname(first.shareFile)}`);
   say(`Your script (${script.ceremony}): ${script.title}`);
   return stage.perform(
     ceremonyScriptText(script, everybody, { failedRotation, savedSnapshot, trial: keyService?.trial }),
@@ -67,7 +67,7 @@ export async function rehearseCeremony(script: CommonScript, initialised: Initia
 
 /** Saves a snapshot in place of the script's. A restore into an empty peer then finds all servers stopped. */
 async function saveStandIn(script: CommonScript, { stage, cluster, peers, say, signal }: Initialised): Promise<string> {
-  say('A snapshot of the temporary cluster stands in for the file of the script');
+  say("Using a snapshot of the temporary cluster in place of the script's file");
   const source = { cluster: { name: REHEARSAL_CLUSTER, peers }, signal, login: (peer: Peer) => stage.login(peer) };
   const { path } = await saveSnapshot({ ...source, roster: await loadRoster(stage.roster) }, cluster.folder);
   if (script.ceremony === 'restore-snapshot' && !restoresInPlace(script)) {
@@ -89,7 +89,7 @@ function migrationStanzas({ from, to }: MigrateSealScript, keyService: KeyServic
 async function breakRotationOff({ stage, init, cluster, everybody, hasAutoUnseal, say }: Initialised): Promise<string> {
   const { shares, threshold, custodians } = init;
   const ceremony = hasAutoUnseal ? 'rotate-recovery-key' : 'rotate-root-key';
-  say('A rotation to recover from: it is broken off after its snapshot');
+  say('Simulating a rotation that fails after its snapshot, to recover from');
   const text = addedScriptText(init, everybody, {
     ceremony,
     title: 'A rotation that fails',
@@ -105,5 +105,5 @@ async function breakRotationOff({ stage, init, cluster, everybody, hasAutoUnseal
     await cluster.stop('SIGTERM');
     return stage.records.at(-1) ?? '';
   }
-  throw new QuorateError('bug', 'the rotation of a rehearsal completed without its new shares');
+  throw new QuorateError('bug', "the rehearsal's failing rotation unexpectedly completed");
 }

@@ -55,7 +55,7 @@ export function madeUpPeople(options: MadeUpPeopleOptions): People {
     },
     async decrypt(what, message, fingerprint) {
       const person = options.everybody.find((one) => one.fingerprint === fingerprint);
-      if (person === undefined) throw new QuorateError('bug', `nobody in the rehearsal can decrypt ${what}`);
+      if (person === undefined) throw new QuorateError('bug', `no rehearsal participant can decrypt ${what}`);
       return gpg.decrypt(message, { home: person.gnupgHome, signal });
     },
     newPassword: () => Promise.resolve(Secret.fromText(MADE_UP_PASSWORD)),

@@ -117,7 +117,7 @@ async function live(
   try {
     if (namespace !== undefined)
       say(`The script is for the namespace ${namespace}, and is rehearsed in the root namespace`);
-    say(ceremony === undefined ? `Init: ${init.title}` : 'Init of the temporary cluster');
+    say(ceremony === undefined ? `Init: ${init.title}` : 'Initialising the temporary cluster');
     const secretIdFile = join(directory, SECRET_ID_FILE);
     const initText = initScriptText(agenda, everybody, { flavour: server.flavour, secretIdFile });
     const initRecord = await stage.perform(initText, { isPreparation: ceremony !== undefined });
@@ -137,7 +137,7 @@ async function live(
     }
     // The next command on a kept cluster needs an active node, and the election follows the unseal.
     if (options.keep) await electedPeer({ cluster: { name: 'rehearsal', peers }, signal }, unsealedFollower);
-    say("Signing the record with everybody's keys, and verifying it");
+    say("Signing the record with every participant's key, and verifying it");
     const allowedSigners = join(directory, 'allowed_signers');
     const signing = { everybody, allowedSigners, sshKeygen: programs.sshKeygen, signal };
     return {

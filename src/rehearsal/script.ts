@@ -41,7 +41,7 @@ function standIn(script: CommonScript, people: readonly MadeUpCustodian[], chang
     ...(custodians.length === 0 ? {} : { custodians }),
     ...changes,
   };
-  return renderYaml(rehearsed, { comment: 'Made for a rehearsal from the script that was given.' });
+  return renderYaml(rehearsed, { comment: 'Generated for a rehearsal from the original script.' });
 }
 
 /** An audit device must not write into the real log, or send to the real collector: each gets a file of the peer. */

@@ -209,7 +209,7 @@ async function reencrypted(
   peers: readonly Peer[],
   before: readonly string[],
 ): Promise<void> {
-  await until('the leader to re-encrypt what it has stored', signal, async () =>
+  await until('the active node to re-encrypt its stored keys', signal, async () =>
     (await logsOf(cluster)).some((log, index) =>
       /upgrading stored keys[^]*post-unseal setup complete/.test(log.slice(before[index]?.length)),
     ),
@@ -233,7 +233,7 @@ async function until(what: string, signal: AbortSignal, condition: () => Promise
   const limit = Date.now() + OPEN_LIMIT;
   while (!(await condition())) {
     if (signal.aborted) throw new QuorateError('cancelled', 'interrupted while the HSM was unsealing the peers');
-    if (Date.now() > limit) throw new QuorateError('sealed', `waited three minutes for ${what}`);
+    if (Date.now() > limit) throw new QuorateError('sealed', `timed out after three minutes waiting for ${what}`);
     await sleep(100);
   }
 }

@@ -64,7 +64,7 @@ async function start(
         await cluster.start(0, recovery).catch((error: unknown) => {
           if (!isQuorateError(error, 'program-failed')) throw error;
           const advice =
-            seal === undefined ? '' : "Check the seal's file, and name each variable that it needs with --seal-env. ";
+            seal === undefined ? '' : 'Check the seal configuration, and pass each variable that it needs with --seal-env. ';
           throw new QuorateError(error.code, `${NAME} does not start in recovery mode`, {
             hint: `${advice}${error.hint ?? ''}`,
           });
@@ -87,7 +87,7 @@ function pickVariables(env: Environment, names: readonly string[]): Readonly<Rec
     names.map((name) => {
       const value = env[name];
       if (value !== undefined) return [name, value];
-      throw new QuorateError('usage', `the variable ${name}, which is named for the seal, is not set`);
+      throw new QuorateError('usage', `the environment variable ${name}, which the seal needs, is not set`);
     }),
   );
 }

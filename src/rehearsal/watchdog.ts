@@ -76,7 +76,7 @@ export class Watchdog {
     if (/[\n\r]|^\s|\s$/.test(home))
       throw new QuorateError(
         'usage',
-        'the path of a GnuPG home must not start or end with a blank, or contain a newline',
+        'the path of a GnuPG home must not start or end with whitespace, or contain a newline',
       );
     await this.#tell(`home ${home}`);
   }
@@ -95,7 +95,7 @@ export class Watchdog {
     return new Promise((resolve, reject) => {
       this.#input.write(`${line}\n`, (error) => {
         if (error == null) resolve();
-        else reject(new QuorateError('program-failed', 'the process that stops the temporary servers has ended'));
+        else reject(new QuorateError('program-failed', 'the watchdog process that stops the temporary servers has exited'));
       });
     });
   }

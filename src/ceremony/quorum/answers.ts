@@ -101,7 +101,7 @@ export function readAnswer(peer: string, reply: Reply): Answer {
       ? { kind: 'complete', made: madeOf(it) }
       : { kind: 'counted', progress: whole(it['progress']) };
   }
-  if (status === 403) throw refusal(peer, 'that share', reply);
+  if (status === 403) throw refusal(peer, 'the share submission', reply);
   const sealFailure = findSealFailure(peer, reply);
   if (sealFailure !== undefined) throw sealFailure;
   // Both servers mix 400 and 500 for what callers do wrong.

@@ -40,11 +40,11 @@ export async function collectRemotely(
         fell: !over && now.nonce !== nonce,
         // Each of these receipts was signed before this look.
         lost: !knowsShares && !over && now.nonce === nonce && now.progress < given,
-        peers: [{ name: peer, status: wanting ? `${status}, and no receipt brings what came of it` : status }],
+        peers: [{ name: peer, status: wanting ? `${status}, but no receipt contains the result yet` : status }],
       };
     };
     const { kind, receipts } = await gather(run, remote, { task: task(nonce), set, look });
-    if (kind === 'nobody') refuseTooFew(set, 'more', 'hands in a receipt');
+    if (kind === 'nobody') refuseTooFew(set, 'more', 'no further receipt arrived');
     if (kind === 'over') {
       const yes = receipts.some(({ said }) => said.some(({ answer }) => answer === 'complete'));
       if (last?.decides === true && !yes) return { kind: 'open', why: 'no receipt confirms the last share' };
@@ -54,14 +54,14 @@ export async function collectRemotely(
     if (kind === 'lost') {
       // A new share that may have arrived is never given again, for it could count twice. With another nonce all can be
       // given, and one that is still on its way is refused.
-      const finding = `${peer} counts fewer new shares than there are receipts: one never arrived`;
+      const finding = `${peer} counted fewer new shares than there are receipts: a share never arrived`;
       await run.record({ event: 'note', text: `${finding}; the verification was restarted` });
-      run.people.say(`  ${finding}. All must be given again.`);
+      run.people.say(`  ${finding}. Submit all shares again.`);
       await operation.cancel(nonce);
       continue;
     }
     await run.record({ event: 'share.refused', reason: 'shares-wrong', peer });
     if (refusalIsAnswer) return { kind: 'wrong set' };
-    run.people.say(`  ${wrongSet(peer).message}. All must be given again.`);
+    run.people.say(`  ${wrongSet(peer).message}. Submit all shares again.`);
   }
 }

@@ -52,14 +52,14 @@ export async function collectShares(
       },
       { unlistedShare: options.unlistedShare ?? false, dead, roster },
     );
-    if (given === null) refuseTooFew(set, `${required - progress} more`, 'gives one');
+    if (given === null) refuseTooFew(set, `${required - progress} more`, 'none was entered');
     try {
       const last = progress + 1 >= required ? options.last : undefined;
       await last?.prepare?.();
       // People may have taken their time.
       const now = await operation.status(run.signal);
       if (now.state !== 'collecting' || now.nonce !== before.nonce || now.progress !== progress) {
-        if (now.state === 'collecting') run.people.say(`  ${peer} has other shares by now. That one was not sent.`);
+        if (now.state === 'collecting') run.people.say(`  The progress on ${peer} has changed, so this share was not sent.`);
         continue;
       }
       await last?.sending();
@@ -76,14 +76,14 @@ export async function collectShares(
         if (outcome.kind === 'unclear') return { kind: 'open', why: outcome.why };
         if (last.refused !== undefined) await last.refused();
         else if (!isCounted) {
-          const why = `it said: ${outcome.kind}`;
+          const why = `server response: ${outcome.kind}`;
           await recordUnclear(run, operation, { code: 'server-error', why });
           return { kind: 'open', why };
         }
       }
       if (outcome.kind === 'gone') refuseGone(operation);
       if (outcome.kind === 'unclear') {
-        await run.people.refused(new QuorateError(outcome.code, `${peer} did not count that share: ${outcome.why}`));
+        await run.people.refused(new QuorateError(outcome.code, `${peer} did not accept the share: ${outcome.why}`));
       }
       if (outcome.kind !== 'wrong set') continue;
       if (options.refusalIsAnswer === true) return outcome;

@@ -38,22 +38,22 @@ export type Collected =
 
 /** @throws QuorateError `leader-changed`. */
 export function refuseGone({ peer }: QuorumOperation): never {
-  throw new QuorateError('leader-changed', `the operation on ${peer} is no longer there`, {
-    hint: 'Somebody cancelled it, or the server restarted. It starts again from a clean state on every peer.',
+  throw new QuorateError('leader-changed', `the operation is no longer in progress on ${peer}`, {
+    hint: 'It was cancelled, or the server restarted. It starts again from a clean state on every peer.',
   });
 }
 
 /** @throws QuorateError `ceremony-interrupted`: people have left. */
 export function refuseTooFew({ name }: ShareSet, missing: string, what: string): never {
-  throw new QuorateError('ceremony-interrupted', `${missing} of ${name} are needed, and nobody ${what}`, {
-    hint: 'Resume the ceremony when those who hold them are there.',
+  throw new QuorateError('ceremony-interrupted', `${missing} of ${name} must be submitted, but ${what}`, {
+    hint: 'Resume the ceremony when enough custodians are present.',
   });
 }
 
 /** For whoever gave them; the server does not know which one is wrong. */
 export function wrongSet(peers: string): QuorateError {
-  return new QuorateError('shares-wrong', `the shares given do not open ${peers} together`, {
-    hint: 'One of them is mistyped, of another cluster, or of an older generation. All must be given again.',
+  return new QuorateError('shares-wrong', `the set of key shares was rejected by ${peers}`, {
+    hint: 'A share is mistyped, belongs to another cluster, or is from an older generation. Submit all shares again.',
   });
 }
 

@@ -15,7 +15,7 @@ export class HeldShares {
     if (this.list.length >= threshold) return;
     this.wipe();
     await collectAtHand(run, set, threshold, (given) => this.list.push(given));
-    if (this.list.length < threshold) refuseTooFew(set, `${threshold - this.list.length} more`, 'gives one');
+    if (this.list.length < threshold) refuseTooFew(set, `${threshold - this.list.length} more`, 'none was entered');
   }
 
   /** Returns a run that answers requests for shares from this list, in place of the custodians. */

@@ -8,8 +8,8 @@ import { AUDIT_HMAC_PATTERN } from '../../vault/audit/hashes.ts';
  * a PIN or an OTP has no place. Text that people typed goes through `spoken`, which refuses what looks like one.
  */
 
-const innocent = v.check((text: string) => !looksSecret(text), 'this looks like a share or a token');
-const oneLine = v.regex(/^[^\p{Cc}\p{Cs}\u2028\u2029]*$/u, 'no control characters');
+const innocent = v.check((text: string) => !looksSecret(text), 'must not contain a share or a token');
+const oneLine = v.regex(/^[^\p{Cc}\p{Cs}\u2028\u2029]*$/u, 'must not contain control characters');
 
 /** An address, a path of the API, a file's path: innocent unless a whole share or token is in it. */
 const place = v.pipe(
@@ -17,7 +17,7 @@ const place = v.pipe(
   v.minLength(1),
   v.maxLength(4096),
   oneLine,
-  v.check((text) => !placeLooksSecret(text), 'this holds a share or a token'),
+  v.check((text) => !placeLooksSecret(text), 'must not contain a share or a token'),
 );
 /** Whether a record takes this as an address or a path. */
 export const takesPlace = (text: string): boolean => v.is(place, text);
@@ -35,14 +35,14 @@ const whole = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
 const utc = v.pipe(
   v.string(),
   v.regex(/^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$/),
-  v.check((text) => !Number.isNaN(Date.parse(text)), 'no such time'),
+  v.check((text) => !Number.isNaN(Date.parse(text)), 'invalid timestamp'),
 );
 /** A whole OpenPGP fingerprint (version 4: 40 hexadecimal digits, version 6: 64), blanks allowed. */
 const pgp = v.pipe(
   v.string(),
   v.maxLength(100),
   v.regex(/^[0-9A-F ]+$/i),
-  v.check((text) => [40, 64].includes(text.replaceAll(' ', '').length), 'not a whole fingerprint'),
+  v.check((text) => [40, 64].includes(text.replaceAll(' ', '').length), 'must be a full fingerprint'),
 );
 /** The fingerprint of an SSH key, as `ssh-keygen -l` prints it. */
 const ssh = v.pipe(v.string(), v.regex(/^SHA256:[A-Za-z0-9+/]{43}$/));
@@ -238,8 +238,8 @@ export function linesOf<L extends RecordEvent, N extends EventName>(
 /** The line that a record begins with. @throws QuorateError `record-invalid` when these lines begin otherwise. */
 export function openingOf([first]: readonly RecordLine[]): LineOf<'ceremony.opened'> {
   if (first?.event === 'ceremony.opened') return first;
-  throw new QuorateError('record-invalid', 'this record does not begin with a ceremony', {
-    hint: 'quorate ceremony verify says what is wrong with it.',
+  throw new QuorateError('record-invalid', 'the record does not begin with a ceremony.opened event', {
+    hint: 'Run quorate ceremony verify for details.',
   });
 }
 

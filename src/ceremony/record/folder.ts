@@ -40,10 +40,10 @@ export function isSafeName(name: string): boolean {
  */
 export async function hashFile(folder: string, name: string): Promise<string> {
   if (!isSafeName(name))
-    throw new QuorateError('file-invalid', 'a name of an output is not that of a file below the folder');
+    throw new QuorateError('file-invalid', "an output's name is not a valid path inside the record's folder");
   const path = join(folder, name);
   try {
-    if (!(await lstat(path)).isFile()) throw new QuorateError('file-invalid', `${path} is not a plain file`);
+    if (!(await lstat(path)).isFile()) throw new QuorateError('file-invalid', `${path} is not a regular file`);
     const hash = createHash('sha256');
     for await (const chunk of createReadStream(path)) hash.update(chunk as Buffer);
     return `sha256:${hash.digest('hex')}`;

@@ -21,7 +21,7 @@ type CheckedLine =
 export function checkLine(value: unknown): CheckedLine {
   const name: unknown = isRecord(value) ? value['event'] : undefined;
   const schema = typeof name === 'string' ? lineSchema(name) : undefined;
-  if (schema === undefined) return { ok: false, faults: ['event: no such event'] };
+  if (schema === undefined) return { ok: false, faults: ['event: unknown event type'] };
   const result = v.safeParse(schema, value);
   return result.success ? { ok: true, line: result.output } : { ok: false, faults: result.issues.map(describe) };
 }
@@ -58,13 +58,13 @@ function reason(issue: v.BaseIssue<unknown>): string {
     case 'max_length':
       return 'is too long';
     case 'regex':
-      return 'is not in the form that it must have';
+      return 'has an invalid format';
     case 'check':
-      return 'is refused: it looks like a share or a token, or is not what it must be';
+      return 'is invalid, or looks like a share or a token';
     case 'picklist':
     case 'literal':
-      return 'is none of the allowed words';
+      return 'is not an allowed value';
     default:
-      return 'is not of the type that it must have';
+      return 'has the wrong type';
   }
 }

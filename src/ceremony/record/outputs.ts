@@ -67,13 +67,13 @@ type Sums =
 export function parseSums(text: string): Sums {
   const sums = new Map<string, string>();
   const lines = text.split('\n');
-  if (lines.pop() !== '') return { ok: false, line: lines.length + 1, message: 'the last line has no end' };
+  if (lines.pop() !== '') return { ok: false, line: lines.length + 1, message: 'the last line does not end with a newline' };
   for (const [index, line] of lines.entries()) {
     const [, hex, name] = /^([0-9a-f]{64}) [ *](.+)$/.exec(line) ?? [];
     const at = { ok: false, line: index + 1 } as const;
-    if (hex === undefined || name === undefined) return { ...at, message: 'not a digest and a name' };
-    if (!isSafeName(name)) return { ...at, message: 'not the name of a file below the folder' };
-    if (sums.has(name)) return { ...at, message: 'a name comes twice' };
+    if (hex === undefined || name === undefined) return { ...at, message: 'expected a digest and a file name' };
+    if (!isSafeName(name)) return { ...at, message: "the file name is not a valid path inside the record's folder" };
+    if (sums.has(name)) return { ...at, message: 'duplicate file name' };
     sums.set(name, `sha256:${hex}`);
   }
   return { ok: true, sums };

@@ -46,9 +46,9 @@ export async function readSoundRecord(path: string): Promise<ReadRecord> {
 
 /** The error for a record with faults; the first 50 go with it. */
 export function unsound(path: string, faults: readonly RecordFault[]): QuorateError {
-  const count = counted(faults.length, 'fault', 'faults');
-  return new QuorateError('record-invalid', `${path} is not a sound record: ${count}`, {
-    hint: 'It was changed after it was written, or is no record of quorate. Compare it with another copy.',
+  const count = counted(faults.length, 'problem', 'problems');
+  return new QuorateError('record-invalid', `${path} is not a valid ceremony record: ${count}`, {
+    hint: 'The file was modified, or was not written by quorate. Compare it with another copy.',
     faults: faults.slice(0, 50).map(({ line, message }) => ({ line, message })),
   });
 }
@@ -92,10 +92,10 @@ class Checker {
   finish(bytes: Uint8Array, torn: number): ReadRecord {
     if (torn > 0) {
       this.#number += 1;
-      this.#fault('torn', `the last line has ${torn} bytes and no end`);
+      this.#fault('torn', `the last line is truncated: ${torn} bytes without a newline`);
     } else if (this.#number === 0) {
       this.#number = 1;
-      this.#fault('order', 'there is no event');
+      this.#fault('order', 'the record contains no events');
     }
     return {
       bytes,
@@ -116,7 +116,7 @@ class Checker {
       text = this.#decoder.decode(bytes);
       value = JSON.parse(text);
     } catch {
-      this.#fault('form', 'not JSON in UTF-8');
+      this.#fault('form', 'not valid UTF-8 JSON');
       return undefined;
     }
     const checked = checkLine(value);
@@ -134,16 +134,16 @@ class Checker {
   #envelope(seq: unknown, prev: unknown): void {
     const shift = typeof seq === 'number' ? seq - this.#number : NaN;
     if (shift !== 0 && shift !== this.#shift) {
-      this.#fault('sequence', `the number in seq is not ${this.#number}: lines were removed, added or moved`);
+      this.#fault('sequence', `seq should be ${this.#number}: lines were removed, added or moved`);
     }
     this.#shift = shift;
-    if (prev !== this.#head) this.#fault('chain', 'prev is not the SHA-256 of the line before');
+    if (prev !== this.#head) this.#fault('chain', 'prev is not the SHA-256 of the previous line');
   }
 
   #place(line: RecordLine): void {
     this.#envelope(line.seq, line.prev);
     if (this.#number === 1) this.#mode = line.mode;
-    else if (line.mode !== this.#mode) this.#fault('mode', 'a rehearsal and a real ceremony in one record');
+    else if (line.mode !== this.#mode) this.#fault('mode', 'the record mixes events of a rehearsal and a real ceremony');
     // After a line that could not be read nothing can be said of the order.
     const known = this.#number === 1 || this.#before !== undefined;
     const order = known ? orderFault(line.event, this.#before) : undefined;
@@ -165,8 +165,8 @@ class Checker {
  */
 export function orderFault(event: RecordLine['event'], before: RecordLine | undefined): string | undefined {
   if (before === undefined) {
-    return event === 'ceremony.opened' ? undefined : 'a record begins with ceremony.opened';
+    return event === 'ceremony.opened' ? undefined : 'the first event must be ceremony.opened';
   }
-  if (event === 'ceremony.opened') return 'a ceremony opens once only';
-  return before.event === 'ceremony.closed' ? 'nothing follows ceremony.closed' : undefined;
+  if (event === 'ceremony.opened') return 'duplicate ceremony.opened event';
+  return before.event === 'ceremony.closed' ? 'unexpected event after ceremony.closed' : undefined;
 }

@@ -71,9 +71,9 @@ export async function reopenRecord(path: string, options: RecorderOptions = {}):
     if (record.torn > 0) {
       await recorder.append({
         event: 'exception',
-        expected: 'every line of the record has its end',
-        happened: `the last line was cut short after ${record.torn} bytes, by a crash while it was written`,
-        decision: 'the half line was removed and the ceremony resumed',
+        expected: 'every line of the record is complete',
+        happened: `a crash truncated the last line after ${record.torn} bytes`,
+        decision: 'the incomplete line was removed and the ceremony resumed',
         by: 'quorate',
       });
     }
@@ -163,7 +163,7 @@ class FileRecorder implements Recorder {
   #text(event: unknown): string {
     if (!isRecord(event)) throw refused(['the event: is not an object']);
     const taken = ENVELOPE.filter((name) => Object.hasOwn(event, name));
-    if (taken.length > 0) throw refused(taken.map((name) => `${name}: is not for the caller to say`));
+    if (taken.length > 0) throw refused(taken.map((name) => `${name}: is set by the recorder, not by the caller`));
     const value = {
       ...event,
       seq: this.#lines.length + 1,
@@ -183,7 +183,7 @@ class FileRecorder implements Recorder {
     const { size } = await this.#handle.stat();
     if (size !== this.#size) {
       throw new QuorateError('file-invalid', `${this.path} was changed by another process`, {
-        hint: 'Only one quorate may run a ceremony. Find the other one, then resume.',
+        hint: 'Stop the other quorate process that is running this ceremony, then resume.',
       });
     }
     let done = 0;
@@ -196,8 +196,8 @@ class FileRecorder implements Recorder {
 }
 
 function refused(faults: readonly string[]): QuorateError {
-  return new QuorateError('record-invalid', `the record does not take this event: ${faults.join('; ')}`, {
-    hint: 'Nothing was written. A record holds no shares, tokens, PINs or fields of its own making.',
+  return new QuorateError('record-invalid', `cannot write the event to the record: ${faults.join('; ')}`, {
+    hint: 'Nothing was written. Records cannot contain shares, tokens, PINs or unknown fields.',
     faults: faults.map((message) => ({ message })),
   });
 }

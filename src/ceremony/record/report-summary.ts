@@ -100,7 +100,7 @@ function describeNewShares(lines: readonly RecordLine[]): string {
   const state = issuedSets(lines).at(-1)?.state;
   if (state === undefined) return '';
   if (state === 'pending') return '; the record does not show whether the new shares are valid';
-  return `; the new shares are ${state === 'valid' ? 'valid' : 'invalid and open nothing'}`;
+  return `; the new shares are ${state === 'valid' ? 'valid' : 'invalid and cannot be used'}`;
 }
 
 function clause(names: readonly string[], write: (names: string, verb: 'is' | 'are') => string): string[] {

@@ -51,7 +51,7 @@ export function shares(lines: readonly RecordLine[]): Html | undefined {
   const rows = [
     ...proved.map((line) => {
       const folder = setAt(lines, line.seq) ?? '';
-      const invalid = isVoid.has(folder) ? markup`<span class="bad">void, opens nothing: ${folder}/</span><br />` : '';
+      const invalid = isVoid.has(folder) ? markup`<span class="bad">invalid, discarded: ${folder}/</span><br />` : '';
       const name = markup`<strong>${line.who ?? 'not named'}</strong>`;
       return [name, code(line.x), line.generation, markup`${invalid}${line.how}`, unbroken(dateTime(line.time))];
     }),
@@ -59,7 +59,7 @@ export function shares(lines: readonly RecordLine[]): Html | undefined {
       markup`<strong>${line.who}</strong>`,
       'unknown',
       '',
-      markup`<span class="bad">not proved readable</span>`,
+      markup`<span class="bad">decryption not verified</span>`,
     ]),
   ];
   const details = [
@@ -82,7 +82,7 @@ export function destruction(lines: readonly RecordLine[]): Html | undefined {
       ? [unbroken(dateTime(line.time)), line.what, line.how]
       : [unbroken(dateTime(line.time)), markup`token with accessor ${code(line.accessor)}`, `revoked: ${line.proof}`],
   );
-  return rows.length === 0 ? undefined : table(['UTC', 'what', 'how, and the proof'], rows);
+  return rows.length === 0 ? undefined : table(['UTC', 'what', 'method and evidence'], rows);
 }
 
 /** The outcome and the digests of the outputs. */

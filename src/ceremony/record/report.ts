@@ -37,7 +37,7 @@ export function renderReport(lines: readonly RecordLine[]): string {
     ${section('Servers', environment(lines))} ${section('Shares', shares(lines))}
     ${section('Destruction and revocation', destruction(lines))}
     ${section('Closing checks', checksTable(checks.closing))} ${section('Result and outputs', closing(lines))}
-    ${section('Head of the record', head(lines))}
+    ${section('Record hash (head)', head(lines))}
     <div class="signatures">${banner}${section('Signatures', signatures(lines))}</div> `;
   return page(title, body);
 }
@@ -157,7 +157,7 @@ function steps(lines: readonly RecordLine[]): Html | undefined {
 function head(lines: readonly RecordLine[]): Html {
   const value = sha256(canonicalJson(lines.at(-1) ?? {}));
   return markup`<p>
-      This hash stands for every event above. One reads the words aloud, another compares them with their own copy.
+      This hash covers every event above. One person reads the words aloud, another compares them with their own copy.
     </p>
     <div class="head">
       ${code(value)}

@@ -58,15 +58,15 @@ export async function signRecord(options: SignOptions): Promise<Signed> {
   const { place, key, disagree, sshKeygen, signal } = options;
   const record = await readSoundRecord(place.record);
   if (!record.closed) {
-    throw new QuorateError('usage', 'this ceremony is not closed: there is no whole record to sign yet', {
+    throw new QuorateError('usage', 'cannot sign the record: the ceremony is not closed yet', {
       hint: 'Finish it with `quorate ceremony resume`.',
     });
   }
   const person = findParticipant(participants(record.lines), options.name);
   const fingerprint = await sshKeygen.fingerprint(key, signal);
   if (person.ssh.length > 0 && !(person.ssh.length === 1 && person.ssh[0] === fingerprint)) {
-    throw new QuorateError('key-unusable', `${key} is not the SSH key that the record has for ${person.name}`, {
-      hint: `The record says ${person.ssh.join(' and ')}, this key is ${fingerprint}.`,
+    throw new QuorateError('key-unusable', `${key} is not the SSH key recorded for ${person.name}`, {
+      hint: `Use the recorded key, ${person.ssh.join(' and ')}. This key is ${fingerprint}.`,
     });
   }
 
@@ -114,7 +114,7 @@ function dissentBytes(statement: Dissent): Uint8Array {
   if (!v.is(dissent, statement) || looksSecret(statement.reason)) {
     throw new QuorateError(
       'usage',
-      'the reason must be one line of at most 400 characters, and hold no share or token',
+      'the reason must be one line of at most 400 characters, without a share or token',
     );
   }
   return new TextEncoder().encode(`${canonicalJson(statement)}\n`);
@@ -126,11 +126,11 @@ function findParticipant(people: readonly Participant[], name: string): Particip
   const found = exact ?? (similar.length === 1 ? similar[0] : undefined);
   const hint =
     people.length === 0
-      ? 'It names nobody: people sign what was run from a script that names them, or with --as, or where they gave a share.'
-      : `The record names ${people.map((person) => person.name).join(', ')}.`;
-  if (found === undefined) throw new QuorateError('usage', 'the record names no such participant', { hint });
+      ? 'The record has no participants. Only people who were named in the script or with --as, or who submitted a share, can sign.'
+      : `The participants are ${people.map((person) => person.name).join(', ')}.`;
+  if (found === undefined) throw new QuorateError('usage', 'the record has no participant with that name', { hint });
   if (signerName(found.name) === '' || similar.length > 1) {
-    throw new QuorateError('usage', `${found.name} cannot be told from others by the name of a file`, { hint });
+    throw new QuorateError('usage', `cannot derive a unique signature file name for ${found.name}`, { hint });
   }
   return found;
 }
@@ -138,5 +138,5 @@ function findParticipant(people: readonly Participant[], name: string): Particip
 /** Before the person is asked for a passphrase or a touch in vain; writing is exclusive all the same. */
 async function refuseExisting(path: string): Promise<void> {
   if ((await ifThere(readBounded(path))) === undefined) return;
-  throw new QuorateError('file-exists', `${path} exists already, and quorate overwrites nothing`);
+  throw new QuorateError('file-exists', `${path} already exists and will not be overwritten`);
 }

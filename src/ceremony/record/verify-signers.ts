@@ -54,7 +54,7 @@ export async function checkSigners(
     findings.push(finding('signatures', severity, text));
   };
   if (request.allowedSigners === undefined) {
-    add('unchecked', 'SIGNATURES UNCHECKED: bring a file of keys that you trust (--allowed-signers)');
+    add('unchecked', 'SIGNATURES UNCHECKED: pass a file of trusted SSH keys with --allowed-signers');
   }
   for (const name of names) {
     if (name.endsWith(`${DISSENT}.json`)) {
@@ -64,7 +64,7 @@ export async function checkSigners(
       continue;
     }
     if (!name.endsWith(SIGNATURE)) {
-      add('note', `${printable(name)} is no signature`);
+      add('note', `${printable(name)} is not a signature file`);
       continue;
     }
     const stem = name.slice(0, -SIGNATURE.length);
@@ -73,7 +73,7 @@ export async function checkSigners(
     const holders = request.people.filter((person) => signerName(person.name) === owner);
     const [person] = holders;
     if (person === undefined || holders.length > 1) {
-      add('error', `${printable(name)} is by nobody whom the record names, or by more than one`);
+      add('error', `${printable(name)} does not match exactly one participant of the record`);
       continue;
     }
     const judged = await judge(request, person, stem, dissents);
@@ -109,10 +109,10 @@ async function judge(
   stem: string,
   dissents: boolean,
 ): Promise<Judged> {
-  if (allowedSigners === undefined) return { signature: 'unchecked', text: `${stem}${SIGNATURE} is there, unchecked` };
+  if (allowedSigners === undefined) return { signature: 'unchecked', text: `${stem}${SIGNATURE} exists, but was not checked` };
   const signature = join(folder, `${stem}${SIGNATURE}`);
   const bytes = dissents ? await readBounded(join(folder, `${stem}.json`)).catch(() => undefined) : record.bytes;
-  if (bytes === undefined) return { signature: 'invalid', text: 'a dissent without its statement' };
+  if (bytes === undefined) return { signature: 'invalid', text: 'the statement that belongs to the dissent signature is missing' };
   const namespace = dissents ? DISSENT_NAMESPACE : RECORD_NAMESPACE;
   const at = signingTime(record);
   const request = { allowedSigners, namespace, signature, bytes, signal };
@@ -127,12 +127,12 @@ async function judge(
     }
     const { key } = verified;
     if (person.ssh.length > 0 && !person.ssh.includes(key)) {
-      return { signature: 'invalid', key, text: `signed with ${key}, which is not the key that the record has` };
+      return { signature: 'invalid', key, text: `signed with ${key}, which is not the recorded key` };
     }
     if (!dissents) return { signature: 'signed', key, text: `signed with ${key}` };
     const statement = parseDissent(bytes);
     if (statement === undefined || statement.name !== person.name || statement.head !== record.head) {
-      return { signature: 'invalid', key, text: 'a dissent that is not about this record' };
+      return { signature: 'invalid', key, text: 'the statement of dissent does not match this record' };
     }
     return { signature: 'disagrees', key, reason: statement.reason, text: `DOES NOT AGREE: ${statement.reason}` };
   }
@@ -140,11 +140,11 @@ async function judge(
   const theirs = principals.some((name) => name === person.name || name === signerName(person.name));
   const whose =
     principals.length === 0
-      ? 'its key is not in your file, or not valid when the ceremony closed, or it is not of this record'
+      ? 'its key is not in the allowed signers file or was not valid when the ceremony closed, or it signs another record'
       : theirs
-        ? 'the key is theirs, but what it signed is not this record as it is now'
-        : `your file has its key for ${printable(principals.join(', '))}, not for ${signerName(person.name)}, or it is not of this record`;
-  return { signature: 'invalid', text: `the signature is NOT good: ${whose}` };
+        ? "the key is the participant's, but the signed content differs from this record"
+        : `its key is allowed for ${printable(principals.join(', '))}, not for ${signerName(person.name)}, or it signs another record`;
+  return { signature: 'invalid', text: `the signature is NOT valid: ${whose}` };
 }
 
 /** People sign when the ceremony has closed: what their keys were then counts, also years later. */

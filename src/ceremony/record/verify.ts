@@ -114,13 +114,13 @@ function ceremonyName({ lines }: ReadRecord): CeremonyName | undefined {
 function recordFindings(record: ReadRecord): VerifyFinding[] {
   const findings: VerifyFinding[] = record.faults.map(({ line, message }) => finding('record', 'error', message, line));
   const count = record.lines.length.toString();
-  if (findings.length === 0) findings.push(finding('record', 'ok', `${count} events, chain unbroken`));
-  if (!record.closed) findings.push(finding('record', 'error', 'the ceremony is not closed: more could be added'));
+  if (findings.length === 0) findings.push(finding('record', 'ok', `${count} events, hash chain intact`));
+  if (!record.closed) findings.push(finding('record', 'error', 'the ceremony is not closed: events could still be added'));
   for (const { line, message } of record.notes) findings.push(finding('record', 'note', message, line));
   const exceptions = record.lines.filter(({ event }) => event === 'exception').length;
   if (exceptions > 0) {
     findings.push(
-      finding('record', 'note', counted(exceptions, 'recorded exception: read it', 'recorded exceptions: read them')),
+      finding('record', 'note', counted(exceptions, 'recorded exception: review it', 'recorded exceptions: review them')),
     );
   }
   return findings;
@@ -129,8 +129,8 @@ function recordFindings(record: ReadRecord): VerifyFinding[] {
 function headFindings(record: ReadRecord, head: string | undefined): VerifyFinding[] {
   if (head === undefined) return [];
   return namesDigest(head, record.head)
-    ? [finding('head', 'ok', 'the head is the one that you brought')]
-    : [finding('head', 'error', 'the head is NOT the one that you brought: another record, or mistyped')];
+    ? [finding('head', 'ok', "the record's hash matches --head")]
+    : [finding('head', 'error', "the record's hash does NOT match --head: wrong record, or a typing error")];
 }
 
 async function outputFindings(place: RecordPlace, record: ReadRecord): Promise<VerifyFinding[]> {
@@ -151,18 +151,18 @@ async function outputFindings(place: RecordPlace, record: ReadRecord): Promise<V
   const outputs = last?.event === 'ceremony.closed' ? last.outputs : {};
   for (const [name, digest] of [...sums, ...Object.entries(outputs)]) {
     const found = await digestIfThere(place.folder, name);
-    if (found === undefined) fail(`${name} is missing, or no plain file`);
-    else if (found !== digest) fail(`${name} is not the file that was written when the ceremony closed`);
+    if (found === undefined) fail(`${name} is missing, or is not a regular file`);
+    else if (found !== digest) fail(`${name} has changed since the ceremony closed`);
   }
   if (parsed.ok && text !== undefined && sums.get(RECORD_FILE) !== sha256(record.bytes)) {
-    fail(`${SUMS_FILE} does not name this ${RECORD_FILE}`);
+    fail(`${SUMS_FILE} does not list the checksum of this ${RECORD_FILE}`);
   }
   const derived = [RECORD_FILE, REPORT_FILE, CHECK_FILE];
   const present = await listFolder(place.folder);
   for (const name of present) {
     if (!sums.has(name) && !Object.hasOwn(outputs, name))
-      note(`${printable(name)} is no part of the ceremony's outputs`);
-    else if (!Object.hasOwn(outputs, name) && !derived.includes(name)) note(`${name} is not bound by the signatures`);
+      note(`${printable(name)} is not an output of the ceremony`);
+    else if (!Object.hasOwn(outputs, name) && !derived.includes(name)) note(`${name} is not covered by the signatures`);
   }
   const differs = async (name: string, make: (lines: ReadRecord['lines']) => string): Promise<boolean> =>
     present.includes(name) && (await readIfThere(join(place.folder, name))) !== make(record.lines);
@@ -171,7 +171,7 @@ async function outputFindings(place: RecordPlace, record: ReadRecord): Promise<V
       note(`${REPORT_FILE} was written by another version of quorate, or edited: read \`ceremony report\` instead`);
     }
     if (record.closed && (await differs(CHECK_FILE, checkText))) {
-      note(`${CHECK_FILE} is not what this quorate writes: take the commands from the manual instead`);
+      note(`${CHECK_FILE} was written by another version of quorate, or edited: use the commands in the manual instead`);
     }
   }
   if (findings.every(({ severity }) => severity !== 'error')) {
@@ -179,7 +179,7 @@ async function outputFindings(place: RecordPlace, record: ReadRecord): Promise<V
       finding(
         'outputs',
         'ok',
-        `${sums.size} files as they were written, ${Object.keys(outputs).length} of them bound by the record`,
+        `${sums.size} files unchanged, ${Object.keys(outputs).length} of them covered by the record`,
       ),
     );
   }
@@ -198,11 +198,11 @@ function roleFindings(
     const missing = holders.filter((name) => !signed.has(name));
     if (holders.length === 0) findings.push(finding('roles', 'error', `no ${role} took part`));
     else if (missing.length > 0)
-      findings.push(finding('roles', 'error', `${role} required, not signed by ${missing.join(', ')}`));
+      findings.push(finding('roles', 'error', `missing ${role} signatures: ${missing.join(', ')}`));
     else findings.push(finding('roles', 'ok', `${role}: signed by ${holders.join(', ')}`));
   }
   if (allowedSigners !== undefined && signed.size === 0) {
-    findings.push(finding('signatures', 'error', 'nobody whose key is in your file has signed this record'));
+    findings.push(finding('signatures', 'error', 'no key in the allowed signers file has signed this record'));
   }
   return findings;
 }
@@ -211,8 +211,8 @@ async function refuseInside(folder: string, keys: string): Promise<void> {
   await readBounded(keys);
   const [inside, outside] = await Promise.all([realpath(keys), realpath(folder)]);
   if (inside.startsWith(outside + sep)) {
-    throw new QuorateError('usage', 'the file of keys lies in the folder that it is to check', {
-      hint: 'Keys that come with the folder prove nothing. Bring your own file, with keys that you got from the people.',
+    throw new QuorateError('usage', 'the key file must be outside the record being verified', {
+      hint: 'Keys that come with a record cannot be trusted. Use a file of keys that you got directly from the participants.',
     });
   }
 }

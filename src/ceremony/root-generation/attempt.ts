@@ -53,7 +53,7 @@ export async function startAttempt(run: Run, session: Session, otp: Secret): Pro
     return status;
   }
   await cancelAttempt(session, status.nonce);
-  throw new QuorateError('server-response', `${session.peer.name} did not start the generation that was asked for`);
+  throw new QuorateError('server-response', `${session.peer.name} did not start the root token generation as requested`);
 }
 
 /** As `cancelOperation`. */
@@ -62,9 +62,9 @@ export async function cancelAttempt(session: Session, nonce: string): Promise<bo
 }
 
 export function foreign(status?: AttemptStatus): QuorateError {
-  const which = status === undefined ? '' : ` (nonce ${status.nonce}, ${status.progress} shares given)`;
-  return new QuorateError('ceremony-locked', `somebody else is generating a root token${which}`, {
-    hint: 'Find out who. A share that is given now would be for their token. Cancel theirs, then resume.',
+  const which = status === undefined ? '' : ` (nonce ${status.nonce}, ${status.progress} shares submitted)`;
+  return new QuorateError('ceremony-locked', `another root token generation is in progress${which}`, {
+    hint: 'Find out who started it: a share submitted now would count towards their token. Cancel it, then resume.',
   });
 }
 
@@ -74,14 +74,14 @@ async function attemptPath(session: Session): Promise<string> {
 
 function statusOf(session: Session, path: string, reply: Reply): AttemptStatus {
   if (reply.status === 403) {
-    throw new QuorateError('denied', `this login may not use ${path}`, {
-      hint: `Its policy needs create, read, update and delete on ${path}.`,
+    throw new QuorateError('denied', `permission denied on ${path}`, {
+      hint: `Grant the token's policy create, read, update and delete on ${path}.`,
     });
   }
   // Never for a login: OpenBao 2.5.3 to 2.5.5 has this path alone, and closes it unless a listener is told otherwise.
   if (reply.status === 405) {
-    throw new QuorateError('server-unsupported', `the server keeps ${path} closed`, {
-      hint: 'OpenBao generates root tokens for a login from 2.6 on: upgrade it. Until then a listener with disable_unauthed_generate_root_endpoints = false opens the path, to everybody who reaches it.',
+    throw new QuorateError('server-unsupported', `${path} is disabled on the server`, {
+      hint: 'Upgrade to OpenBao 2.6 or later, which supports authenticated root token generation. Until then, disable_unauthed_generate_root_endpoints = false enables the path for every client of a listener.',
     });
   }
   if (reply.status !== 200) throw refusal(session.peer.name, path, reply);

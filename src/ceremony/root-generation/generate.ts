@@ -37,8 +37,8 @@ export async function generateRootToken(run: Run, options: AskOptions): Promise<
     await tellRestart(run, result.why);
     await sweepTokens(run);
   }
-  throw new QuorateError('leader-changed', 'the generation of a root token had to start over too often', {
-    hint: 'Look at quorate status and the logs of the servers. Resume the ceremony when the cluster is calm.',
+  throw new QuorateError('leader-changed', 'root token generation was restarted too many times', {
+    hint: 'Check quorate status and the server logs. Resume the ceremony when the cluster is stable.',
   });
 }
 
@@ -89,11 +89,11 @@ async function tryOnce(run: Run, leadership: Leadership, options: AskOptions): P
 export async function cancelLeft(run: Run, session: Session, left: AttemptStatus): Promise<void> {
   const own = isOwn(run.events, left.nonce, left.progress);
   if (!own) {
-    const held = { peer: session.peer, what: 'the generation of a root token', ...left };
+    const held = { peer: session.peer, what: 'a root token generation', ...left };
     if (!(await mayCancel(run, held))) throw foreign(left);
   }
   await cancelAttempt(session, left.nonce);
-  const whose = own ? "this ceremony's own attempt" : 'after asking, an attempt that is not of this ceremony,';
+  const whose = own ? "this ceremony's own attempt" : 'an attempt started outside this ceremony, after confirmation,';
   await run.record({ event: 'note', text: `cancelled ${whose} with nonce ${left.nonce}` });
   if (own) await run.record({ event: 'operation.gone', peer: session.peer.name, nonce: left.nonce });
 }
@@ -115,7 +115,7 @@ async function collect(
   });
   const encoded = collected.kind === 'complete' ? collected.made.encoded : undefined;
   return encoded === undefined
-    ? { why: 'the generation ended, and nobody was told the token: it was lost, or cancelled by somebody' }
+    ? { why: 'the generation ended without returning a token: the response was lost, or the attempt was cancelled' }
     : { encoded };
 }
 
@@ -133,9 +133,9 @@ async function receive(run: Run, leadership: Leadership, encoded: string, otp: S
   try {
     const { accessor, policies } = readLookup(session.peer.name, await session.read('auth/token/lookup-self'));
     if (accessor === '' || !policies.includes('root')) {
-      throw new QuorateError('server-response', 'the token that was generated is not root');
+      throw new QuorateError('server-response', 'the generated token does not have the root policy');
     }
-    await run.record({ event: 'note', text: `a root token is alive, with accessor ${accessor}` });
+    await run.record({ event: 'note', text: `generated a root token with accessor ${accessor}` });
     // Now, and not when it is revoked: whoever watches the logs meanwhile knows whose it is.
     await recordAuditHashes(run, { accessor }, () => session.at(session.peer));
     return { session, accessor };
@@ -161,7 +161,7 @@ async function leaveNothing(interrupted: Run, leadership: Leadership, nonce: str
   } catch (error) {
     // The error that led here says more; a resume cancels and sweeps again.
     if (!isQuorateError(error)) throw error;
-    run.people.say(`Could not clean up yet: ${error.message}. Resuming the ceremony does.`);
+    run.people.say(`Cleanup failed: ${error.message}. Resume the ceremony to retry it.`);
   }
 }
 
@@ -181,10 +181,10 @@ function restartable(error: unknown): Restart {
 async function tellRestart(run: Run, why: string): Promise<void> {
   await run.record({
     event: 'exception',
-    expected: 'one attempt, one nonce, one leader',
+    expected: 'one attempt completes without a leader change',
     happened: why,
-    decision: 'started over with a new nonce; all shares are given again',
+    decision: 'restarted with a new nonce; all shares are submitted again',
     by: 'quorate',
   });
-  run.people.say(`${why}. All shares given so far are void: it starts over, with a new nonce.`);
+  run.people.say(`${why}. The shares submitted so far no longer count. Restarting with a new nonce.`);
 }

@@ -22,7 +22,7 @@ const SHAPES: Readonly<Record<Flavour | 'recovery', RegExp>> = {
  */
 export function makeOtp(length: number): Secret {
   if (!Number.isInteger(length) || length < 20 || length > 256) {
-    throw new QuorateError('server-response', 'the server names no sensible length for the one-time pad');
+    throw new QuorateError('server-response', 'the server reported an invalid length for the one-time password (OTP)');
   }
   const bytes = new Uint8Array(length);
   try {
@@ -53,7 +53,7 @@ export function decodeToken(encoded: string, otp: Secret, flavour: keyof typeof 
 }
 
 function notAToken(): QuorateError {
-  return new QuorateError('server-response', 'what the server answered does not decode to a root token', {
-    hint: 'A root token was made that nobody can read: it is found by its accessor, and revoked.',
+  return new QuorateError('server-response', "cannot decode a root token from the server's response", {
+    hint: 'An unreadable root token was generated. quorate finds it by its accessor and revokes it.',
   });
 }

@@ -39,7 +39,7 @@ export async function tellStale(run: Run): Promise<void> {
     const survey = surveys.find((one) => one.peer.name === peer);
     // The active node was just asked, and a seal ends every attempt.
     if (survey?.state === 'active' || survey?.state === 'sealed') continue;
-    const text = `${peer} stopped leading with a void attempt (nonce ${nonce}) in its memory, and shows it when it leads again: the next ceremony offers to cancel it. A restart of ${peer} ends it too.`;
+    const text = `${peer} stepped down with an abandoned root token generation (nonce ${nonce}) in memory. It reappears when that peer is active again, and the next ceremony offers to cancel it. Restarting ${peer} also clears it.`;
     run.people.say(text);
     await run.record({ event: 'note', text });
   }

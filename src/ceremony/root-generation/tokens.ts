@@ -48,11 +48,11 @@ async function listAccessors(session: Session): Promise<readonly string[]> {
   // A namespace in which there is none (OpenBao 2.7.2).
   if (reply.status === 404 && reply.errors.length === 0) return [];
   if (reply.status === 403) {
-    throw new QuorateError('denied', 'this login may not list token accessors', {
-      hint: `Its policy needs list and sudo on ${path}.`,
+    throw new QuorateError('denied', 'permission denied to list token accessors', {
+      hint: `Grant the token's policy list and sudo on ${path}.`,
     });
   }
-  throw new QuorateError('server-error', `the server answered the list of ${path} with ${reply.status}`);
+  throw new QuorateError('server-error', `cannot list ${path}: status ${reply.status}`);
 }
 
 async function lookUp(session: Session, accessor: string, signal?: AbortSignal): Promise<RootToken | undefined> {
@@ -61,8 +61,8 @@ async function lookUp(session: Session, accessor: string, signal?: AbortSignal):
     // An accessor without its token, left by a server that was stopped or lost its followers between writing the two:
     // `bad token`, or the same `permission denied` as for a login that may not look (OpenBao 2.7.2).
     if (reply.errors.some((line) => line.includes('bad token')) || (await mayLookUp(session))) return undefined;
-    throw new QuorateError('denied', 'this login may not look tokens up by accessor', {
-      hint: `Its policy needs create and update on ${LOOK_UP}.`,
+    throw new QuorateError('denied', 'permission denied to look up tokens by accessor', {
+      hint: `Grant the token's policy create and update on ${LOOK_UP}.`,
     });
   }
   // Gone since it was listed: 400 `invalid accessor` (both servers).
@@ -75,8 +75,8 @@ async function lookUp(session: Session, accessor: string, signal?: AbortSignal):
   if (reply.status !== 200) {
     throw new QuorateError(
       'server-error',
-      `the server answered the look-up of a token by accessor with ${reply.status}: it may be a root token`,
-      { hint: 'Resume the ceremony when the server answers again.' },
+      `cannot look up a token by accessor (status ${reply.status}): it may be a root token`,
+      { hint: 'Resume the ceremony when the server responds again.' },
     );
   }
   const { policies, path, creation_time: seconds } = payloadOf(reply);
@@ -99,7 +99,7 @@ export async function recordBefore(run: Run, tokens: readonly RootToken[]): Prom
     event: 'check',
     code: BEFORE,
     ok: true,
-    finding: `${tokens.length} root tokens before`,
+    finding: `${tokens.length} root tokens before the ceremony`,
     facts: {
       count: tokens.length,
       ...Object.fromEntries(tokens.map(({ accessor }, index) => [`accessor ${index + 1}`, accessor])),
@@ -115,7 +115,7 @@ export async function recordCount(run: Run, count?: { readonly before: number; r
     ok: count !== undefined,
     finding:
       count === undefined
-        ? 'root tokens were not counted, as was accepted'
+        ? 'root tokens were not counted (accepted exception)'
         : `${count.left} root tokens, ${count.before} before`,
     facts: { before: count?.before ?? null, left: count?.left ?? null },
   });
@@ -137,7 +137,7 @@ export function accessorsBefore(run: Pick<Run, 'events'>): ReadonlySet<string> |
  * @throws QuorateError `server-error` while it is still there, `denied`.
  */
 export async function revokeByAccessor(run: Run, session: Session, accessor: string): Promise<void> {
-  let said = 'no reply';
+  let said = 'no response';
   try {
     const reply = await session.request('POST', 'auth/token/revoke-accessor', { accessor });
     said = reply.status.toString();
@@ -147,13 +147,13 @@ export async function revokeByAccessor(run: Run, session: Session, accessor: str
   const left = await listAccessors(session);
   if (left.includes(accessor)) {
     throw new QuorateError('server-error', `the root token with accessor ${accessor} could not be revoked (${said})`, {
-      hint: `Resume the ceremony, or revoke it by hand: ${serverCli()} token revoke -accessor, with a login that may.`,
+      hint: `Resume the ceremony, or revoke it with a privileged token: ${serverCli()} token revoke -accessor.`,
     });
   }
   await run.record({
     event: 'token.revoked',
     accessor,
-    proof: 'LIST auth/token/accessors no longer names it',
+    proof: 'LIST auth/token/accessors no longer includes it',
   });
 }
 

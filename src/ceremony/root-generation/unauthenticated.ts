@@ -45,7 +45,7 @@ function openSession(peer: Peer): Session {
 export async function openUnauthenticatedSession(run: Pick<Run, 'cluster' | 'signal'>, active: Peer): Promise<Session> {
   const session = await findUnauthenticatedSession(run, active);
   if (session !== undefined) return session;
-  throw new QuorateError('denied', 'no peer generates a root token without a login any more', {
+  throw new QuorateError('denied', 'no peer allows unauthenticated root token generation any more', {
     hint: `${await adviseOnAllowing(active)} Then resume the ceremony.`,
   });
 }
@@ -63,5 +63,5 @@ export async function adviseOnRefusing(peer: Peer): Promise<string | undefined> 
   const { flavour, version } = await peer.sealStatus();
   if (isOlderThan(version, flavour === 'openbao' ? '2.5' : '2.0')) return undefined;
   const setting = flavour === 'openbao' ? 'disable_unauthed_generate_root_endpoints' : 'enable_unauthenticated_access';
-  return `Once a login works, remove ${setting} from the server's configuration: with it, any client can start or cancel a root generation.`;
+  return `Once an auth method works, remove ${setting} from the server's configuration: with it, any client can start or cancel a root generation.`;
 }

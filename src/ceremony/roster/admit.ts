@@ -5,7 +5,7 @@ import type { Roster } from './schema.ts';
 
 /** What helps with a roster from before the last rotation. */
 const NEWER_ROSTER =
-  'If the shares were rotated since, the roster is old: the newer roster.yaml is in the record of that rotation.';
+  'If the shares were rotated, this roster is out of date: use the roster.yaml in the record of that rotation.';
 
 /** Whose share it is. Without a roster, or when it is let through unlisted, only that nothing speaks against it. */
 export interface Admission {
@@ -42,13 +42,13 @@ export function admitShare(share: Share, options: AdmitOptions): Admission {
     options.roster === undefined ? withoutRoster(share, options) : byRoster(options.roster, share, options);
   const { holder } = admission;
   if (holder !== undefined && options.expectedHolder !== undefined && holder !== options.expectedHolder) {
-    throw new QuorateError('share-owner', `${holder}'s share, not ${options.expectedHolder}'s. Not sent.`, {
-      hint: `Take the card that is ${options.expectedHolder}'s, or say that ${holder} gives this one.`,
+    throw new QuorateError('share-owner', `this is ${holder}'s share, not ${options.expectedHolder}'s. Not sent.`, {
+      hint: `Enter ${options.expectedHolder}'s share, or submit this one as ${holder}.`,
     });
   }
   if (options.given?.has(share.x) === true) {
     const whose = holder === undefined ? `a share with x ${share.x}` : `${holder}'s share`;
-    throw new QuorateError('share-duplicate', `${whose} was given before. Not sent.`, {
+    throw new QuorateError('share-duplicate', `${whose} was already submitted. Not sent.`, {
       hint: 'Each share counts once. Ask the next custodian.',
     });
   }
@@ -67,9 +67,9 @@ function byRoster(roster: Roster, share: Share, options: AdmitOptions): Admissio
       return { holder, fingerprint: fingerprint.sha256, generation };
     throw new QuorateError(
       'share-generation',
-      `${holder}'s share of generation ${generation}; ${roster.cluster} is at generation ${roster.generation}. Not sent.`,
+      `${holder}'s share is from generation ${generation}, but ${roster.cluster} is at generation ${roster.generation}. Not sent.`,
       {
-        hint: 'Take the share that was issued at the last rotation. A server that was restored from an earlier snapshot needs the earlier shares: quorate unseal and root-token take them with --unlisted-share, after a confirmation at a terminal.',
+        hint: 'Use the share from the last rotation. A server restored from an earlier snapshot needs the earlier shares: quorate unseal and root-token accept them with --unlisted-share, after a confirmation at a terminal.',
       },
     );
   }
@@ -77,7 +77,7 @@ function byRoster(roster: Roster, share: Share, options: AdmitOptions): Admissio
   if (options.overruled?.has('share-unknown') === true) return { generation: 0 };
   throw new QuorateError(
     'share-unknown',
-    `that is not a share of ${roster.cluster}: its fingerprint is in no generation of the roster`,
+    `this is not a share of ${roster.cluster}: its fingerprint is not in the roster`,
     { hint: unknownHint(roster, identity.like?.holder) },
   );
 }
@@ -97,21 +97,21 @@ function refuseForeign(share: Share, own: string | undefined, options: AdmitOpti
       own === undefined ? ` If this server belongs to ${other.cluster}, add it to the peers in quorate.yaml.` : '';
     throw new QuorateError(
       'cluster-mismatch',
-      `${identity.entry.holder}'s share of ${other.cluster}, not one of ${cluster}. Not sent.`,
-      { hint: `Take the card that is for ${cluster}.${join}` },
+      `this is ${identity.entry.holder}'s share for ${other.cluster}, not for ${cluster}. Not sent.`,
+      { hint: `Use the share for ${cluster}.${join}` },
     );
   }
 }
 
 function unknownHint(roster: Roster, like: string | undefined): string {
-  return `${whatElse(roster, like)} ${NEWER_ROSTER} quorate unseal and root-token take such a share with --unlisted-share, after a confirmation at the terminal (not from a pipe).`;
+  return `${whatElse(roster, like)} ${NEWER_ROSTER} quorate unseal and root-token accept such a share with --unlisted-share, after a confirmation at the terminal (not from a pipe).`;
 }
 
 function whatElse(roster: Roster, like: string | undefined): string {
-  if (like !== undefined) return `It ends as ${like}'s share does, so a typing error in it is likely.`;
+  if (like !== undefined) return `It has the same ending as ${like}'s share, so check it for a typing error.`;
   if ((roster.unlisted ?? 0) > 0)
     return `${roster.unlisted ?? 0} of the cluster's shares are not in the roster yet; this may be one of them, or a typing error.`;
-  return `Check that the card is for ${roster.cluster} and not for a rehearsal.`;
+  return `Check that the share is for ${roster.cluster} and not from a rehearsal.`;
 }
 
 /** Fingerprints of shares that the roster lists as current, and that a server has refused: of an older generation. */
@@ -136,15 +136,15 @@ export function refuted(
 
 /** For whoever gave them. */
 export function refutedError(peers: string): QuorateError {
-  return new QuorateError('shares-wrong', `the shares given match the roster, and do not open ${peers} together`, {
-    hint: `None is mistyped. ${NEWER_ROSTER} A peer that was down then, or was restored from an earlier snapshot, needs the earlier shares.`,
+  return new QuorateError('shares-wrong', `the shares match the roster, but ${peers} rejected them`, {
+    hint: `No share is mistyped. ${NEWER_ROSTER} A peer that missed the rotation, or was restored from an earlier snapshot, needs the earlier shares.`,
   });
 }
 
 /** @throws QuorateError `share-generation` for a share that cost an attempt before. */
 export function refuseRefuted({ holder, fingerprint }: Admission, dead: Refuted | undefined): void {
   if (fingerprint === undefined || dead?.has(fingerprint) !== true) return;
-  throw new QuorateError('share-generation', `${holder ?? 'that'}'s share was refused before, with others. Not sent.`, {
-    hint: `${NEWER_ROSTER} Take the share from that rotation.`,
+  throw new QuorateError('share-generation', `${holder ?? 'this custodian'}'s share was in a set that the server already rejected. Not sent.`, {
+    hint: `${NEWER_ROSTER} Use the share from that rotation.`,
   });
 }

@@ -11,11 +11,11 @@ import { CLUSTER_NAME, entrySchema, type Roster, type RosterEntry } from './sche
  * Nothing in it is secret, and nothing is proved by it until a drill has covered the share.
  */
 const claim = v.strictObject({
-  'cluster': v.pipe(v.string(), v.regex(CLUSTER_NAME, 'the name of a cluster, and behind a slash its namespace')),
-  'cluster-id': v.optional(v.pipe(v.string(), v.uuid('a cluster id, as the server gives it'))),
+  'cluster': v.pipe(v.string(), v.regex(CLUSTER_NAME, 'must be a cluster name, optionally followed by /NAMESPACE')),
+  'cluster-id': v.optional(v.pipe(v.string(), v.uuid('must be the cluster ID that the server reports (a UUID)'))),
   'share': v.pipe(
     entrySchema,
-    v.check((entry) => entry.status === 'claimed', 'an enrolled share is claimed; only a ceremony proves it'),
+    v.check((entry) => entry.status === 'claimed', 'the status of an enrolled share must be claimed; only a ceremony can set proved'),
   ),
 });
 
@@ -69,8 +69,8 @@ export function mergeClaims(roster: Roster, claims: readonly Claim[]): Roster {
     if (cluster !== roster.cluster || otherId) {
       throw new QuorateError(
         'cluster-mismatch',
-        `${share.holder} claims a share of another cluster than ${roster.cluster}`,
-        { hint: 'Have them enroll again, with the name and the id of the cluster that quorate adopt prints.' },
+        `${share.holder}'s claim is for a cluster other than ${roster.cluster}`,
+        { hint: 'Ask the custodian to enroll again, with the cluster name and ID that quorate adopt prints.' },
       );
     }
     const same = shares.find((one) => one.holder === share.holder || one.x === share.x);
@@ -82,8 +82,8 @@ export function mergeClaims(roster: Roster, claims: readonly Claim[]): Roster {
   if (unlisted < 0) {
     throw new QuorateError(
       'roster-invalid',
-      `${roster.cluster} has ${roster.unlisted ?? 0} unlisted shares, and ${added} more are claimed`,
-      { hint: 'One of the claims is not on a share of this cluster and generation, or `unlisted` is wrong.' },
+      `${roster.cluster} has ${roster.unlisted ?? 0} unlisted shares, but ${added} new shares are claimed`,
+      { hint: 'Check that every claim is for this cluster and generation, and that `unlisted` in the roster is correct.' },
     );
   }
   const merged: Roster = {
@@ -102,7 +102,7 @@ export function rosterFromClaims(
 ): Roster {
   const [first, ...rest] = claims;
   if (first === undefined)
-    throw new QuorateError('usage', 'no claim was named', { hint: 'Name the files that custodians handed in.' });
+    throw new QuorateError('usage', 'no claim file was given', { hint: 'Pass the files that the custodians created with quorate custodian enroll.' });
   const id = claims.find((one) => one['cluster-id'] !== undefined)?.['cluster-id'];
   return mergeClaims(
     {
@@ -121,7 +121,7 @@ export function rosterFromClaims(
 function checkClaim(value: unknown): Claim {
   const checked = v.safeParse(claim, value);
   if (checked.success) return checked.output;
-  throw new QuorateError('usage', `not a claim: ${checked.issues[0].message}`);
+  throw new QuorateError('usage', `invalid share claim: ${checked.issues[0].message}`);
 }
 
 function isSame(one: RosterEntry, other: RosterEntry): boolean {
@@ -131,9 +131,9 @@ function isSame(one: RosterEntry, other: RosterEntry): boolean {
 function conflict(there: RosterEntry, claimed: RosterEntry): QuorateError {
   const what =
     there.holder === claimed.holder
-      ? `${claimed.holder} is listed with another share or fingerprint`
-      : `${there.holder} and ${claimed.holder} claim shares with the same x ${claimed.x}`;
+      ? `${claimed.holder} is already in the roster with a different share or fingerprint`
+      : `${there.holder} and ${claimed.holder} claim shares with the same x-coordinate, ${claimed.x}`;
   return new QuorateError('share-duplicate', what, {
-    hint: 'Fingerprints are salted: enrolling twice gives two. Keep the first, or take the entry out of the roster by hand.',
+    hint: 'Enrolling twice creates two different salted fingerprints. Keep the first, or remove its entry from the roster.',
   });
 }

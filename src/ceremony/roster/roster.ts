@@ -22,7 +22,7 @@ export async function loadRoster(path: string): Promise<Roster> {
 export function renderRoster(roster: Roster): string {
   const checked = v.safeParse(rosterSchema, roster);
   if (!checked.success) {
-    throw new QuorateError('roster-invalid', `the roster of ${roster.cluster}: ${checked.issues[0].message}`);
+    throw new QuorateError('roster-invalid', `invalid roster for ${roster.cluster}: ${checked.issues[0].message}`);
   }
   // The schema gives its members in their order.
   const { cluster, generation, unlisted, previous = [] } = checked.output;
@@ -71,8 +71,8 @@ export function nextGeneration(
   options: { readonly threshold: number; readonly leaveUnlisted?: boolean },
 ): Roster {
   if ((roster.unlisted ?? 0) > 0 && options.leaveUnlisted !== true) {
-    throw new QuorateError('roster-invalid', `the roster of ${roster.cluster} lacks shares of this generation`, {
-      hint: 'Have their holders enroll first, else nobody can tell these shares from a typing error afterwards.',
+    throw new QuorateError('roster-invalid', `the roster of ${roster.cluster} does not list all current shares`, {
+      hint: 'Ask the remaining custodians to enroll first. Otherwise their old shares will look like typing errors later.',
     });
   }
   const { unlisted: _, ...kept } = roster;

@@ -14,21 +14,21 @@ export const CLUSTER_NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}(\/[A-Za-z0-9][A-Za
 const whole = v.pipe(v.number(), v.integer(), v.minValue(1));
 const utc = v.pipe(v.string(), v.isoTimestamp());
 
-const coordinate = v.pipe(v.string(), v.regex(/^[0-9a-f]{2}$/, 'two lower-case hexadecimal digits'));
+const coordinate = v.pipe(v.string(), v.regex(/^[0-9a-f]{2}$/, 'must be two lower-case hexadecimal digits'));
 
 /** SHA-256 over the salt's bytes and then the share's; see `fingerprintShare`. */
 const fingerprint = v.strictObject({
-  salt: v.pipe(v.string(), v.regex(/^[0-9a-f]{32}$/, '32 lower-case hexadecimal digits')),
-  sha256: v.pipe(v.string(), v.regex(/^[0-9a-f]{64}$/, '64 lower-case hexadecimal digits')),
+  salt: v.pipe(v.string(), v.regex(/^[0-9a-f]{32}$/, 'must be 32 lower-case hexadecimal digits')),
+  sha256: v.pipe(v.string(), v.regex(/^[0-9a-f]{64}$/, 'must be 64 lower-case hexadecimal digits')),
 });
 
 const pgp = v.pipe(
   v.string(),
   v.transform((text) => text.replace(/\s+/g, '').toUpperCase()),
-  v.regex(/^([0-9A-F]{40}|[0-9A-F]{64})$/, 'the full fingerprint: 40 or 64 hexadecimal digits'),
+  v.regex(/^([0-9A-F]{40}|[0-9A-F]{64})$/, 'must be the full fingerprint: 40 or 64 hexadecimal digits'),
 );
 
-const ssh = v.pipe(v.string(), v.regex(/^SHA256:[A-Za-z0-9+/]{43}$/, 'as ssh-keygen -l prints it: SHA256:...'));
+const ssh = v.pipe(v.string(), v.regex(/^SHA256:[A-Za-z0-9+/]{43}$/, 'must be a fingerprint as printed by ssh-keygen -l: SHA256:...'));
 
 const entries = {
   'holder': personName,
@@ -45,7 +45,7 @@ const entry = v.pipe(
   v.strictObject(entries),
   v.check(
     (one) => (one.status === 'proved') === (one['proved-at'] !== undefined),
-    'a proved share has `proved-at`, a claimed one has not',
+    '`proved-at` is required with status proved, and not allowed with status claimed',
   ),
 );
 
@@ -53,8 +53,8 @@ const old = v.strictObject({ generation: whole, holder: personName, x: coordinat
 
 const roster = v.pipe(
   v.strictObject({
-    'cluster': v.pipe(v.string(), v.regex(CLUSTER_NAME, 'the name of a cluster, and behind a slash its namespace')),
-    'cluster-id': v.optional(v.pipe(v.string(), v.uuid('a cluster id, as the server gives it'))),
+    'cluster': v.pipe(v.string(), v.regex(CLUSTER_NAME, 'must be a cluster name, optionally followed by /NAMESPACE')),
+    'cluster-id': v.optional(v.pipe(v.string(), v.uuid('must be the cluster ID that the server reports (a UUID)'))),
     'generation': whole,
     'threshold': whole,
     /** Which key the shares are of: the unseal key of a Shamir seal, or the recovery key of an auto-unseal seal. */
@@ -70,13 +70,13 @@ const roster = v.pipe(
     ['threshold'],
   ),
   v.forward(
-    v.check((one) => distinct(one.shares.map(({ x }) => x)), 'two shares have the same x'),
+    v.check((one) => distinct(one.shares.map(({ x }) => x)), 'two shares have the same x-coordinate'),
     ['shares'],
   ),
   v.forward(
     v.check(
       (one) => distinct(one.shares.map(({ holder }) => fileNameOf(holder))),
-      'two holders have names that are the same, or differ in signs only',
+      'two holders have the same name, ignoring case and punctuation',
     ),
     ['shares'],
   ),
@@ -87,14 +87,14 @@ const roster = v.pipe(
   v.forward(
     v.check(
       (one) => one.shares.every(({ x }) => x !== '00') || shareCount(one) === 1,
-      'x is 00 for the only share of a 1 of 1, and for no other',
+      'x may be 00 only if the cluster has a single share',
     ),
     ['shares'],
   ),
   v.forward(
     v.check(
       (one) => (one.previous ?? []).every(({ generation }) => generation < one.generation),
-      'a previous share is of an earlier generation',
+      'previous shares must be from an earlier generation',
     ),
     ['previous'],
   ),

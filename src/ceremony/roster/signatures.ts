@@ -111,15 +111,15 @@ export async function verifyRoster(
 function signersOf(roster: Roster, before: Roster | undefined): Roster {
   if (roster.generation === 1) return roster;
   const name = `generation ${roster.generation} of ${roster.cluster}`;
-  const hint = 'Bring the roster of the generation before, in the form in which it was signed.';
+  const hint = 'Pass the roster of the previous generation, exactly as it was signed.';
   if (before === undefined)
-    throw new QuorateError('roster-invalid', `${name} can only be checked with the one before`, { hint });
+    throw new QuorateError('roster-invalid', `cannot verify ${name} without the previous generation's roster`, { hint });
   if (before.cluster !== roster.cluster || before.generation !== roster.generation - 1)
-    throw new QuorateError('roster-invalid', `the other roster is not the one before ${name}`, { hint });
+    throw new QuorateError('roster-invalid', `the other roster is not the predecessor of ${name}`, { hint });
   if (before['cluster-id'] !== undefined && before['cluster-id'] !== roster['cluster-id'])
-    throw new QuorateError('roster-invalid', `${name} has another cluster id than the one before`);
+    throw new QuorateError('roster-invalid', `${name} has a different cluster ID than the previous generation`);
   const kept = new Set((roster.previous ?? []).map((one) => JSON.stringify(one.fingerprint)));
   if (!before.shares.every((one) => kept.has(JSON.stringify(one.fingerprint))))
-    throw new QuorateError('roster-invalid', `${name} leaves out shares of the one before`);
+    throw new QuorateError('roster-invalid', `${name} omits shares of the previous generation`);
   return before;
 }

@@ -37,8 +37,8 @@ export async function waitUntilApplied(run: Pick<Run, 'cluster' | 'signal'>, eve
       const why = behind.map((one) =>
         named(one.peer.name, isOpen(one) ? 'it has not caught up with the leader' : describeState(one)),
       );
-      throw new QuorateError('not-ready', why.length === 0 ? 'no peer leads' : why.join('; '), {
-        hint: 'Start the servers that are down, restart no other, and destroy no old shares. Then resume the ceremony.',
+      throw new QuorateError('not-ready', why.length === 0 ? 'the cluster has no active node' : why.join('; '), {
+        hint: 'Start the servers that are down. Do not restart other servers or destroy old shares. Then resume the ceremony.',
       });
     }
     await sleep(POLL, undefined, { signal: run.signal });

@@ -82,7 +82,7 @@ function wasLastCallSent(attempt: readonly RecordLine[]): boolean {
  * the room the last share is in hand then; remote custodians are only about to be invited.
  */
 export async function recordLastCall(run: Pick<Run, 'record' | 'remote'>, { peer, term }: Leadership): Promise<void> {
-  const finding = `${peer.name} leads at the last call`;
+  const finding = `${peer.name} is the active node for the final request`;
   const facts = { leader: term ?? null, [IN_HAND]: run.remote === undefined };
   await run.record({ event: 'check', code: LAST_CALL, ok: true, finding, facts });
   await run.record({ event: 'last-share.sending', operation: 'rotation' });

@@ -29,11 +29,11 @@ import { note } from '../acts.ts';
 
 type AutoPlan = Pick<Plan, 'snapshot' | 'cold'>;
 
-const CANCELLED = 'The rotation was cancelled. Fix these and resume the ceremony: all recovery shares are given again.';
+const CANCELLED = 'The rotation was cancelled. Fix these problems, resume the ceremony, and submit all recovery shares again.';
 
 const LIMITS = [
-  'The recovery shares are the same as before. A snapshot from before this rotation is opened by the key of the seal, as ever.',
-  'Until the keyring is rotated, whoever had the old root key can read data written under the present term: after a compromise run rotate-keyring too.',
+  "The recovery shares are unchanged. The seal's key still decrypts snapshots from before this rotation.",
+  'Until the keyring is rotated, a holder of the old root key can read data written under the current key term. After a compromise, also run rotate-keyring.',
 ];
 
 /** The steps, in the order in which they are printed and run. */
@@ -44,7 +44,7 @@ export function autoRootSteps(plan: AutoPlan): readonly Step[] {
 function rotateStep(plan: AutoPlan): Step {
   return {
     id: 'rotate',
-    title: 'custodians give their recovery shares; right before the last a snapshot is taken; no shares are issued',
+    title: 'submit the recovery key shares, with a snapshot before the last one; no new shares are issued',
     who: 'custodians',
     done: (run) => currentAttempt(run.events)?.lastCallSent === true,
     async run(run) {
@@ -81,12 +81,12 @@ async function rotate(run: Run, plan: AutoPlan): Promise<void> {
     });
     if (outcome.kind !== 'complete' || outcome.made.issued === undefined) return;
     if (outcome.made.issued.shares.length > 0) {
-      throw new QuorateError('server-response', `${started.operation.peer} issued shares that nobody asked for`);
+      throw new QuorateError('server-response', `${started.operation.peer} unexpectedly issued new shares`);
     }
     await recordLive(
       run,
       { set: 'new', by: 'the reply' },
-      'the server answered 200 to the last recovery share: the NEW root key is in force',
+      'the server accepted the last recovery share (200): the NEW root key is in effect',
     );
   });
 }
@@ -97,7 +97,7 @@ const recordRefused = (run: Run): Promise<void> =>
 function settleStep(plan: AutoPlan): Step {
   return {
     id: 'settle',
-    title: 'that the new root key is in force is known, and repaired where it was partly written',
+    title: 'confirm that the new root key is in effect, and repair a partial write',
     who: 'administrator',
     done: (run) => currentAttempt(run.events)?.live !== undefined,
     run: (run) => settle(run, plan),
@@ -111,12 +111,12 @@ async function settle(run: Run, plan: AutoPlan): Promise<void> {
   const leading: Leading = (work) => withLeader(run, work, () => haveOpened(run));
   const look = async (): Promise<'repaired' | 'given again' | undefined> => {
     if (await leading((leadership) => isWithdrawn(run, leadership))) {
-      run.people.say('  The last recovery share was not given: nothing has taken effect. It starts again.');
+      run.people.say('  The last recovery share was not submitted, so nothing has taken effect. Starting again.');
     } else if ((await leading((leadership) => rotateAnew(run, leadership))) === 'done') {
       await sweep(run, { tolerate: true });
       if (await isAuthorised(run)) return 'repaired';
       run.people.say(
-        '  the root key was rotated once more, but no receipts show that a quorum gave their recovery shares: they are given again',
+        '  the root key was rotated again, but no receipts confirm a quorum: submit the recovery shares again',
       );
       await run.record({ event: 'quorum.unproved' });
     }
@@ -124,13 +124,13 @@ async function settle(run: Run, plan: AutoPlan): Promise<void> {
     await rotate(run, plan);
     return currentAttempt(run.events)?.live === undefined ? undefined : 'given again';
   };
-  const again = { say: 'Trying again; restart and seal nothing.', note: 'trying again' };
+  const again = { say: 'Retrying; do not restart or seal any peer.', note: 'retrying' };
   if ((await untilSettled(run, look, again)) === 'given again') return;
-  run.people.say('  repaired: the root key was rotated once more, and is in force');
+  run.people.say('  repaired: the root key was rotated again, and is in effect');
   await recordLive(
     run,
     { set: 'new', by: 'rotating the root key once more' },
-    'the root key was rotated once more, in one call with a plain answer: it is in force',
+    'the root key was rotated again, and the server confirmed it: the new key is in effect',
   );
 }
 
@@ -151,7 +151,7 @@ async function isAuthorised(run: Run): Promise<boolean> {
 function restartStep(plan: AutoPlan): Step {
   return {
     id: 'cold',
-    title: `${plan.cold ?? 'one standby'} is restarted, and unseals itself with the new root key`,
+    title: `restart ${plan.cold ?? 'one standby'} to verify that it auto-unseals with the new root key`,
     who: 'administrator',
     done: coldProved,
     async run(run) {
@@ -159,7 +159,7 @@ function restartStep(plan: AutoPlan): Step {
       const peer = await choosePeer(run, plan);
       await restartToOpen(run, peer);
       await recordProof(run, `${peer.name} was restarted, and unsealed itself`);
-      run.people.say(`  proved by a restart of ${peer.name}: the NEW root key is in force`);
+      run.people.say(`  verified by restarting ${peer.name}: the NEW root key is in effect`);
     },
   };
 }
@@ -167,7 +167,7 @@ function restartStep(plan: AutoPlan): Step {
 function finishStep(): Step {
   return {
     id: 'finish',
-    title: 'nothing is under way on any peer, and all are of one cluster',
+    title: 'check that no key operation is in progress, and that all peers are in one cluster',
     who: 'administrator',
     done: () => false,
     async run(run) {

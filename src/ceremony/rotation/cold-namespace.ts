@@ -28,7 +28,7 @@ const POLL = 250;
 export function innerColdStep(plan: Plan, namespace: string): Step {
   return {
     id: 'cold',
-    title: `with the new shares at hand and shown to be live, ${namespace} is sealed, and unsealed cold with them`,
+    title: `check the new shares in a drill, then seal ${namespace} and unseal it with them`,
     who: 'custodians',
     done: coldProved,
     run: (run) => coldUnseal(run, plan, namespace),
@@ -45,14 +45,14 @@ async function coldUnseal(run: Run, plan: Plan, namespace: string): Promise<void
       // Remote custodians keep theirs: what the drill takes from them is at hand.
       const isRoom = run.remote === undefined;
       if (isRoom && (await collectAtHand(run, set, plan.threshold, (one) => held.push(one))).size < plan.threshold) {
-        throw new QuorateError('ceremony-interrupted', 'too few new shares are at hand; nothing was sealed', {
-          hint: 'Resume the ceremony when those who hold them are there.',
+        throw new QuorateError('ceremony-interrupted', 'too few new shares were entered; nothing was sealed', {
+          hint: 'Resume the ceremony when enough custodians are present.',
         });
       }
       const { opens } = await shareDrill(replaying(run, held), plan.purpose, set, { refusalIsAnswer: true });
       if (!opens) {
-        throw new QuorateError('shares-wrong', `the new shares do not open ${namespace}; it was not sealed`, {
-          hint: 'Seal and restart nothing, and keep both sets of shares. Resume the ceremony.',
+        throw new QuorateError('shares-wrong', `the server rejected the new shares, so ${namespace} was not sealed`, {
+          hint: 'Do not seal or restart anything, and keep both sets of shares. Resume the ceremony.',
         });
       }
       await seal(run, namespace);
@@ -61,12 +61,12 @@ async function coldUnseal(run: Run, plan: Plan, namespace: string): Promise<void
   } finally {
     for (const { share } of held.splice(0)) share.bytes.wipe();
   }
-  await recordProof(run, `${namespace} was sealed, and unsealed with nothing but the new shares`);
-  run.people.say(`  proved by a cold unseal of ${namespace}: the NEW shares are live`);
+  await recordProof(run, `${namespace} was sealed, then unsealed with only the new shares`);
+  run.people.say(`  verified by sealing and unsealing ${namespace}: the NEW shares are valid`);
   const [behind] = await waitForFollowers(run, FOLLOW_TIMEOUT);
   if (behind === undefined) return;
   throw new QuorateError('not-ready', `${behind.peer}: ${behind.why}`, {
-    hint: 'Fix what keeps it from following the leader, then resume the ceremony.',
+    hint: 'Find out why the peer does not follow the leader, fix it, then resume the ceremony.',
   });
 }
 
@@ -81,7 +81,7 @@ function replaying(run: Run, held: readonly Given[]): Run {
 }
 
 async function seal(run: Run, namespace: string): Promise<void> {
-  await run.record({ event: 'note', text: `about to seal ${namespace}, for the cold proof` });
+  await run.record({ event: 'note', text: `sealing ${namespace} to test the new shares` });
   await withActive(run, async (session) => {
     const { peer } = session;
     const { status } = await session.inNamespace('').request('POST', peer.sealPath, {});
@@ -91,7 +91,7 @@ async function seal(run: Run, namespace: string): Promise<void> {
     const isSealed = ({ sealed }: SealStatus): boolean => sealed;
     if (isSealed(await pollUntil(look, isSealed, { timeoutMs: SEALED_WITHIN, intervalMs: POLL, signal }))) return;
     throw new QuorateError('not-ready', `${namespace} is still unsealed (status ${status})`, {
-      hint: `The login needs update on ${peer.sealPath}. Resume the ceremony.`,
+      hint: `Grant the ceremony token update on ${peer.sealPath}, then resume the ceremony.`,
     });
   });
 }
@@ -101,8 +101,8 @@ async function unseal(run: Run, set: ShareSet, plan: Plan, namespace: string): P
   for (const { seal: wants } of sealed) {
     if (wants.threshold === plan.threshold && wants.shares === plan.shares) continue;
     const numbers = `${wants.threshold} of ${wants.shares}`;
-    throw new QuorateError('not-ready', `${namespace} wants ${numbers} shares: those from before the rotation`, {
-      hint: `quorate unseal --namespace ${namespace} with the old shares. Then resume the ceremony.`,
+    throw new QuorateError('not-ready', `${namespace} still requires ${numbers} shares, as before the rotation`, {
+      hint: `Run quorate unseal --namespace ${namespace} with the old shares. Then resume the ceremony.`,
     });
   }
   const [still] = await unsealPeers(run, sealed, { set, absent: away });

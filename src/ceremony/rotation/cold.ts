@@ -25,7 +25,7 @@ export function coldStep(plan: Plan): Step {
   const which = plan.cold ?? 'one standby';
   return {
     id: 'cold',
-    title: `${which} is restarted and unsealed cold with the new shares`,
+    title: `restart ${which} and unseal it with the new shares`,
     who: 'administrator, custodians',
     done: coldProved,
     run: (run) => coldUnseal(run, plan),
@@ -36,12 +36,12 @@ export function coldStep(plan: Plan): Step {
 export function liveStep(plan: Plan): Step {
   return {
     id: 'live',
-    title: 'a share drill shows that the new shares are live',
+    title: 'verify the new shares in a drill',
     who: 'custodians',
     done: coldProved,
     async run(run) {
       const { givers } = await shareDrill(run, plan.purpose, newShares(run, plan));
-      await recordProof(run, `a share drill took the new shares of ${givers.join(', ')}`);
+      await recordProof(run, `the server accepted the new shares of ${givers.join(', ')} in a drill`);
     },
   };
 }
@@ -65,8 +65,8 @@ export async function reopenWithNew(run: Run, fresh: ShareSet): Promise<void> {
   const crashed = await reopen(run, [fresh]);
   if (crashed === 'refused') throw lostSets(run);
   if (crashed !== 'opened') return;
-  await recordProof(run, 'all peers were down, and the new shares alone opened what is open now');
-  run.people.say('  proved by a cold unseal after a crash: the NEW shares are live');
+  await recordProof(run, 'all peers were down, and the peers now unsealed were unsealed with only the new shares');
+  run.people.say('  verified by unsealing after a crash: the NEW shares are valid');
 }
 
 /**
@@ -80,7 +80,7 @@ export async function openWithNew(run: Run, plan: Plan): Promise<void> {
   const opened = await openSealed(run, [fresh, presentShares(run, 'the old shares')]);
   const byNew = [...opened].flatMap(([name, set]) => (set === fresh.name ? [name] : []));
   if (byNew.length === 0 || coldProved(run)) return;
-  await recordProof(run, `${byNew.join(', ')} was sealed, and opened with nothing but the new shares`);
+  await recordProof(run, `${byNew.join(', ')} was sealed, then unsealed with only the new shares`);
 }
 
 async function coldUnseal(run: Run, plan: Plan): Promise<void> {
@@ -93,8 +93,8 @@ async function coldUnseal(run: Run, plan: Plan): Promise<void> {
   if (seal.threshold !== plan.threshold || seal.shares !== plan.shares) {
     throw new QuorateError(
       'not-ready',
-      `${peer.name} wants ${seal.threshold} of ${seal.shares} shares: it missed the rotation`,
-      { hint: 'It opens with the old shares only. Unseal it with these, let it catch up, and resume.' },
+      `${peer.name} requires ${seal.threshold} of ${seal.shares} shares: it missed the rotation`,
+      { hint: 'Unseal it with the old shares, wait until it has caught up, then resume.' },
     );
   }
   const [still] = await unsealPeers(run, [{ peer, seal }], { set });
@@ -103,8 +103,8 @@ async function coldUnseal(run: Run, plan: Plan): Promise<void> {
       hint: 'Resume the ceremony with more shares.',
     });
   }
-  await recordProof(run, `${peer.name} was restarted, and unsealed with nothing but the new shares`);
-  run.people.say(`  proved by a cold unseal of ${peer.name}: the NEW shares are live`);
+  await recordProof(run, `${peer.name} was restarted, then unsealed with only the new shares`);
+  run.people.say(`  verified by restarting and unsealing ${peer.name}: the NEW shares are valid`);
 }
 
 /** The script's peer; else one that is sealed already, by an interruption of this step; else a standby. */
@@ -114,7 +114,7 @@ export async function choosePeer(run: Run, plan: Pick<Plan, 'cold'>): Promise<Pe
   const sealed = surveys.find(({ state }) => state === 'sealed');
   const standby = surveys.findLast(({ state }) => state === 'standby');
   const chosen = named ?? sealed ?? standby ?? surveys[0];
-  if (chosen === undefined) throw new QuorateError('bug', 'a cluster without peers');
+  if (chosen === undefined) throw new QuorateError('bug', 'the cluster has no peers');
   return chosen.peer;
 }
 

@@ -30,8 +30,8 @@ export async function shareDrill(
     const { operation, nonce } = started;
     const issued = outcome.kind === 'complete' ? outcome.made.issued : undefined;
     if (issued !== undefined && issued.fingerprints.length !== 1) {
-      throw new QuorateError('server-response', `${operation.peer} issued the void share of a drill unencrypted`, {
-        hint: 'The drill was cancelled. Treat the reply as a share of nothing; look at the version of the server.',
+      throw new QuorateError('server-response', `${operation.peer} returned the drill's throwaway share unencrypted`, {
+        hint: "The drill was cancelled, so that share is not valid. Check the server's version.",
       });
     }
     await operation.cancel(nonce);

@@ -34,29 +34,29 @@ export type Leading = <T>(work: (leadership: Leadership) => Promise<T>) => Promi
  */
 export async function findLive(run: Run, plan: Plan, leading: Leading): Promise<Live> {
   run.people.say(
-    '  No peer that leads holds the verification any more. A share drill finds out which shares are live.',
+    '  The active node no longer has the pending verification. Running a drill to find out which shares are valid.',
   );
-  await run.record({ event: 'note', text: 'the verification is gone; a drill finds out which shares are live' });
+  await run.record({ event: 'note', text: 'the pending verification is lost; running a drill to find out which shares are valid' });
   const fresh = newShares(run, plan);
   const old = presentShares(run, 'the old shares');
   const fits = await leading((leadership) => fitsNew(run, plan, leadership));
-  if (!fits) run.people.say('  The seal wants as many shares as before: the new ones are not in force.');
+  if (!fits) run.people.say('  The seal still has the old share count and threshold: the new shares are not in effect.');
   if (fits && (await isLive(run, plan, fresh))) return confirm(run, plan, leading, fresh, old);
   if (await isLive(run, plan, old)) return { set: 'old', by: 'a share drill' };
   if (plan.purpose === 'rotate-recovery-key') {
-    await recordNoLiveSet(run, `neither the new nor the old recovery shares of ${run.cluster.name} are live`);
+    await recordNoLiveSet(run, `neither the new nor the old recovery shares of ${run.cluster.name} are valid`);
     throw lostRecoveryKey(run);
   }
-  run.people.say('  Neither set opens the root key: it was only partly written. The root key is rotated once more.');
+  run.people.say('  Neither set of shares decrypts the root key: it was only partly written. Rotating the root key again.');
   const outcome = await leading((leadership) => rotateAnew(run, leadership));
   if (outcome === 'denied') throw mayNotRotate();
   if (outcome === 'unknown call') {
-    run.people.say('!!  This server has no call that would bring the old shares back to life.');
+    run.people.say('!!  This server has no endpoint that can make the old shares valid again.');
   } else {
     if (await isLive(run, plan, old)) return { set: 'old', by: 'rotating the root key back' };
     if (fits && (await isLive(run, plan, fresh))) return { set: 'new', by: 'rotating the root key once more' };
   }
-  await recordNoLiveSet(run, `neither the new nor the old shares open ${run.cluster.name}`);
+  await recordNoLiveSet(run, `neither the new nor the old shares unseal ${run.cluster.name}`);
   throw lostSets(run, 'serves');
 }
 
@@ -71,12 +71,12 @@ async function confirm(run: Run, plan: Plan, leading: Leading, fresh: ShareSet, 
   const attempt = mustBeUnderWay(run);
   if (await leading((leadership) => Promise.resolve(sameSinceLastCall(attempt, leadership)))) return byDrill;
   run.people.say(
-    '  The leader has changed in the last call, and the key of the shares is written late. The root key is rotated once more, and drilled again.',
+    '  The leader changed during the final request, so the stored unseal key may be out of date. Rotating the root key again, then repeating the drill.',
   );
   const outcome = await leading((leadership) => rotateAnew(run, leadership));
   if (outcome !== 'done') {
-    const why = outcome === 'denied' ? 'this login may not' : 'this server has no call for that';
-    const text = `The root key could not be rotated once more (${why}). Before a peer joins anew, rotate it again, whole.`;
+    const why = outcome === 'denied' ? 'permission denied' : 'not supported by this server';
+    const text = `The root key could not be rotated again (${why}). Run a full root key rotation before any peer joins or rejoins.`;
     run.people.say(`!!  ${text}`);
     await run.record({ event: 'note', text });
     return byDrill;
@@ -84,7 +84,7 @@ async function confirm(run: Run, plan: Plan, leading: Leading, fresh: ShareSet, 
   if (await isLive(run, plan, fresh))
     return { set: 'new', by: 'a share drill, and another after the root key was rotated once more' };
   if (await isLive(run, plan, old)) return { set: 'old', by: 'rotating the root key back' };
-  await recordNoLiveSet(run, `neither the new nor the old shares open ${run.cluster.name} any more`);
+  await recordNoLiveSet(run, `neither the new nor the old shares unseal ${run.cluster.name} any more`);
   throw lostSets(run, 'serves');
 }
 
@@ -97,19 +97,19 @@ async function fitsNew(run: Run, plan: Plan, { peer }: Leadership): Promise<bool
 
 async function isLive(run: Run, plan: Plan, set: ShareSet): Promise<boolean> {
   const { opens } = await shareDrill(run, plan.purpose, set, { refusalIsAnswer: true, tolerate: true });
-  run.people.say(`  ${set.name}: ${opens ? 'live' : 'refused'}`);
+  run.people.say(`  ${set.name}: ${opens ? 'valid' : 'refused'}`);
   await run.record({
     event: 'check',
     code: 'drill',
     ok: opens,
-    finding: `${set.name} ${opens ? 'are live' : 'are refused'}`,
+    finding: `${set.name} ${opens ? 'are valid' : 'are refused'}`,
   });
   return opens;
 }
 
 function mayNotRotate(): QuorateError {
-  return new QuorateError('denied', 'this login may not rotate the root key once more, which is the repair', {
-    hint: 'Restart and seal nothing. Give its policy update and sudo on sys/rotate/root (a root token can), then resume.',
+  return new QuorateError('denied', 'permission denied to rotate the root key again, which the repair requires', {
+    hint: "Do not restart or seal any peer. Grant the token's policy update and sudo on sys/rotate/root (a root token can do that), then resume.",
   });
 }
 
@@ -117,9 +117,9 @@ function mayNotRotate(): QuorateError {
 export function lostSets(run: Run, serves?: 'serves'): QuorateError {
   const first =
     serves === 'serves'
-      ? 'A peer still serves, from its memory alone: copy what you need out of it now, and restart it only for this.'
-      : 'Nothing on the disks is lost by waiting; change nothing there.';
-  return new QuorateError('outcome-unknown', `neither the new nor the old shares open ${run.cluster.name}`, {
+      ? 'A peer still serves requests, but only with the keys in its memory: copy the data that you need now, and restart it only for the recovery.'
+      : 'Waiting loses no data. Do not change anything on the disks.';
+  return new QuorateError('outcome-unknown', `neither the new nor the old shares unseal ${run.cluster.name}`, {
     hint: `${first} ${wayBack(run, 'the old shares')}`,
   });
 }
@@ -129,17 +129,17 @@ export function lostSets(run: Run, serves?: 'serves'): QuorateError {
  * of a higher threshold are refused, because the server combines too few of them.
  */
 function lostRecoveryKey(run: Run): QuorateError {
-  const text = `neither the new nor the old recovery shares of ${run.cluster.name} are live: the new ones were only partly written`;
+  const text = `neither the new nor the old recovery shares of ${run.cluster.name} are valid: the new recovery key was only partly written`;
   return new QuorateError('outcome-unknown', text, {
-    hint: `The cluster works on and opens itself, but no recovery shares authorise anything. Choose the time to fix it: what was written since the snapshot is lost then. ${wayBack(run, 'the old shares')}`,
+    hint: `The cluster still works and auto-unseals, but no recovery shares can authorise an operation. Schedule the recovery: it discards all data written since the snapshot. ${wayBack(run, 'the old shares')}`,
   });
 }
 
 /** For a hint: the command that brings back what was before the last call. */
 export function wayBack(run: Run, what: string): string {
   const snapshot = run.events.findLast(({ event }) => event === 'snapshot');
-  const file = snapshot?.event === 'snapshot' ? snapshot.file : 'from before the last call';
-  return `This brings ${what} back from the snapshot ${file}: quorate recover --record ${run.folder}`;
+  const file = snapshot?.event === 'snapshot' ? snapshot.file : 'taken before the final request';
+  return `To restore ${what} from the snapshot ${file}, run: quorate recover --record ${run.folder}`;
 }
 
 /**

@@ -12,7 +12,7 @@ import { presentShares } from '../quorum/share-set.ts';
 import { withOperation } from './with-operation.ts';
 import { issuedMessage, placeIssued } from '../issuing.ts';
 
-const SHARES_KNOWN = 'Nothing has taken effect, the old shares are live. Treat these new shares as known to others.';
+const SHARES_KNOWN = 'Nothing has taken effect, and the old shares are still valid. Treat these new shares as compromised.';
 
 /** Where a custodian's new share lies: each attempt has files of its own. */
 function issuedFile(attempt: Attempt, name: string): string {
@@ -23,7 +23,7 @@ function issuedFile(attempt: Attempt, name: string): string {
 export function collectStep(plan: Plan): Step {
   return {
     id: 'collect',
-    title: "today's custodians give their shares until the server has made new ones",
+    title: 'the current custodians submit their shares, and the server generates new ones',
     who: 'custodians',
     async done(run) {
       const attempt = currentAttempt(run.events);
@@ -51,8 +51,8 @@ export async function collect(run: Run, plan: Plan): Promise<void> {
     const { shares, fingerprints } = outcome.made.issued;
     const expected = keys.map(({ fingerprint }) => fingerprint.toLowerCase());
     if (shares.length !== keys.length || fingerprints.join() !== expected.join()) {
-      throw new QuorateError('server-response', `${started.operation.peer} did not encrypt to the keys it was given`, {
-        hint: 'The rotation was cancelled; the old shares are live.',
+      throw new QuorateError('server-response', `${started.operation.peer} did not encrypt the new shares to the custodians' keys`, {
+        hint: 'The rotation was cancelled; the old shares are still valid.',
       });
     }
     await place(run, plan, shares);
@@ -63,7 +63,7 @@ export async function collect(run: Run, plan: Plan): Promise<void> {
 export function fetchStep(plan: Plan): Step {
   return {
     id: 'fetch',
-    title: 'each new share, encrypted to its custodian, is in a file of its own',
+    title: 'save each new share in a separate file, encrypted to its custodian',
     who: 'administrator',
     done: (run) => isIssued(run, plan),
     run: (run) => fetchIssued(run, plan),
@@ -77,21 +77,21 @@ export async function fetchIssued(run: Run, plan: Plan): Promise<void> {
     const operation = await RotationOperation.on(leadership.session, plan.purpose);
     const backup = await operation.backup();
     if (backup?.nonce !== attempt.nonce) {
-      throw new QuorateError('server-response', `${operation.peer} keeps no copy of the new shares of this rotation`, {
-        hint: 'Nothing has taken effect, the old shares are live. Cancel the rotation and start a new ceremony.',
+      throw new QuorateError('server-response', `${operation.peer} has no backup of this rotation's new shares`, {
+        hint: 'Nothing has taken effect, and the old shares are still valid. Cancel the rotation and start a new ceremony.',
       });
     }
     const shares = custodianKeys(plan).map(({ name, fingerprint }) => {
       const list = backup.shares.get(fingerprint.toLowerCase());
       if (list?.length === 1) return list[0] ?? '';
-      throw new QuorateError('server-response', `the server's copy has no share for ${name}`);
+      throw new QuorateError('server-response', `the server's backup of the new shares has no share for ${name}`);
     });
     await place(run, plan, shares);
     await run.record({
       event: 'exception',
-      expected: 'the reply to the last old share brings the new shares',
-      happened: 'it was lost',
-      decision: "they were read from the server's encrypted copy, whose nonce is that of this rotation",
+      expected: 'the response to the last old share contains the new shares',
+      happened: 'the response was lost',
+      decision: "the shares were read from the server's encrypted backup, which has this rotation's nonce",
       by: 'quorate',
     });
   });
@@ -119,7 +119,7 @@ async function place(run: Run, plan: Plan, shares: readonly string[]): Promise<v
 export function proveStep(plan: Plan): Step {
   return {
     id: 'prove',
-    title: `all ${plan.shares} new custodians decrypt their share and give its fingerprint`,
+    title: `all ${plan.shares} new custodians decrypt their share and report its fingerprint`,
     who: 'custodians',
     done: (run) => {
       const attempt = currentAttempt(run.events);

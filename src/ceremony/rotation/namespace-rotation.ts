@@ -18,14 +18,14 @@ export async function namespaceRotation(run: PreflightRun): Promise<readonly Fin
   const surveys = await surveyPeers(servers, { signal: run.signal });
   const types = surveys.flatMap(({ seal }) => (seal === undefined ? [] : [seal.type]));
   if (types.length > 0 && types.every((type) => type !== 'shamir')) {
-    return [passed(CODE, 'the cluster unseals itself: new shares of a namespace do it no harm')];
+    return [passed(CODE, "the cluster uses auto-unseal, so rotating a namespace's shares is safe")];
   }
   return [
     failed(
       CODE,
-      `new shares of ${namespace} make this cluster seal itself permanently when a peer next becomes the leader`,
-      "OpenBao 2.7.2 writes their key over the cluster's own. If it must be: accept this, and rotate the cluster's " +
-        'root key right after, before anything restarts: quorate rotate-root-key, without the namespace.',
+      `rotating the shares of ${namespace} makes this cluster seal itself permanently at the next leader change`,
+      "OpenBao 2.7.2 overwrites the cluster's unseal key with the namespace's. To proceed, accept this finding and rotate the cluster's " +
+        'root key immediately afterwards, before any restart: quorate rotate-root-key, without the namespace.',
     ),
   ];
 }
@@ -34,8 +34,8 @@ export async function namespaceRotation(run: PreflightRun): Promise<readonly Fin
 export async function tellToRotateCluster(run: Run): Promise<void> {
   if (!checksOf(run.events, CODE).some(({ ok }) => !ok)) return;
   const text =
-    "restart nothing: the cluster's own root key must be rotated now, by quorate rotate-root-key without the namespace; " +
-    'until then every peer that becomes the leader seals itself, and no shares open it again';
+    "do not restart any peer: rotate the cluster's root key now, with quorate rotate-root-key without the namespace; " +
+    'until then, every peer that becomes the leader seals itself, and no shares can unseal it';
   run.people.say(`!!  ${text.replace(/^./, (one) => one.toUpperCase())}.`);
   await run.record({ event: 'note', text });
 }

@@ -22,8 +22,8 @@ export async function restartToOpen(run: Run, peer: Peer, command?: string): Pro
   const look = (): Promise<PeerSurvey> => surveyPeer(peer, { signal, timeout: 5000 });
   const survey = await pollUntil(look, isOpen, { timeoutMs: OPENS_WITHIN, intervalMs: POLL, signal });
   if (isOpen(survey)) return;
-  throw new QuorateError('not-ready', `${peer.name} was restarted and has not opened: ${describeState(survey)}`, {
-    hint: `Restart and seal no other peer. Does its seal answer? See the log of ${peer.name}; then resume.`,
+  throw new QuorateError('not-ready', `${peer.name} did not auto-unseal after the restart: ${describeState(survey)}`, {
+    hint: `Do not restart or seal another peer. Check the log of ${peer.name} and that its HSM or key service responds, then resume.`,
   });
 }
 
@@ -43,7 +43,7 @@ export async function haveOpened(run: Run): Promise<boolean> {
 
 /** A seal that does not answer looks the same from outside; only the server's log tells them apart. */
 function staysShut(run: Run): QuorateError {
-  return new QuorateError('outcome-unknown', `the peers of ${run.cluster.name} run, and do not open themselves`, {
-    hint: `See their logs. Where the seal (HSM, key service) did not answer, fix that, restart them and resume. Where they say "invalid key", the root key was only partly written: stop them all. ${wayBack(run, 'the old root key')}`,
+  return new QuorateError('outcome-unknown', `the peers of ${run.cluster.name} are running, but do not auto-unseal`, {
+    hint: `Check their logs. If the seal (HSM, key service) did not respond, fix it, restart the peers and resume. If the logs say "invalid key", the root key was only partly written: stop all peers. ${wayBack(run, 'the old root key')}`,
   });
 }

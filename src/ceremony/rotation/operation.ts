@@ -64,8 +64,8 @@ export class RotationOperation {
     const path = `${this.path}/init`;
     const reply = await requestStart(this.session, path, body);
     if (isTaken(reply)) {
-      throw new QuorateError('ceremony-locked', `somebody has started another operation on ${this.peer} meanwhile`, {
-        hint: 'Nothing of it was cancelled. Find out who, and resume the ceremony when they are done.',
+      throw new QuorateError('ceremony-locked', `another client has just started a key operation on ${this.peer}`, {
+        hint: 'That operation was not cancelled. Find out who started it, and resume the ceremony when it has finished.',
       });
     }
     return { ...readStatus(this.#accepted('PUT', path, reply)), replyText: reply.text };

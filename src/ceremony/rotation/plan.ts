@@ -29,7 +29,7 @@ export interface Plan {
 /** @throws QuorateError `bug` before the collect step. */
 export function mustBeUnderWay(run: Pick<Run, 'events'>): Attempt {
   const attempt = currentAttempt(run.events);
-  if (attempt === undefined) throw new QuorateError('bug', 'no rotation is under way');
+  if (attempt === undefined) throw new QuorateError('bug', 'no rotation is in progress');
   return attempt;
 }
 

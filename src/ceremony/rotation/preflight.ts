@@ -53,11 +53,11 @@ export async function rotationPreflight(run: PreflightRun, options: RotationPref
       severity: 'error',
       ...(shares === 'rotate-root-key'
         ? {
-            message: 'the cluster is opened by a seal of its own: its people hold shares of the recovery key',
-            fix: 'rotate-recovery-key gives them new ones; rotate-root-key with `seal: auto` makes a new root key.',
+            message: 'this cluster uses auto-unseal; its custodians hold recovery key shares',
+            fix: 'Use rotate-recovery-key for new recovery shares, or rotate-root-key with `seal: auto` for a new root key.',
           }
         : {
-            message: 'the cluster is opened by shares: it has no recovery key',
+            message: 'this cluster uses a Shamir seal, so it has no recovery key',
             fix: 'Use rotate-root-key, without `seal: auto`.',
           }),
     });
@@ -92,7 +92,7 @@ function unsealed(surveys: readonly PeerSurvey[]): Finding[] {
       `${survey.peer.name} is ${describeState(survey)}`,
       isRemoved(survey)
         ? adviseOnRemoved([survey.peer.name])
-        : 'Unseal it first: a peer that is sealed through a rotation opens only with the old shares afterwards.',
+        : 'Unseal it first: a peer that is sealed during a rotation accepts only the old shares afterwards.',
     ),
   );
 }
@@ -131,13 +131,13 @@ async function rights(session: Session, wanted: readonly PolicyRule[]): Promise<
   const reply = await session.inNamespace('').request('POST', 'sys/capabilities-self', body);
   const has = payloadOf(reply);
   if (reply.status !== 200) {
-    const finding = `the login cannot ask what it may do (status ${reply.status})`;
-    return [failed('rights', finding, 'It needs update on sys/capabilities-self.')];
+    const finding = `cannot check the token's capabilities (status ${reply.status})`;
+    return [failed('rights', finding, "Grant the token's policy update on sys/capabilities-self.")];
   }
   const missing = lackedRules(has, wanted).map(([path, ...lacks]) => `${lacks.join(', ')} on ${path}`);
-  if (missing.length === 0) return [passed('rights', 'the login may do all that is needed')];
+  if (missing.length === 0) return [passed('rights', 'the token has all required capabilities')];
   return missing.map((what) =>
-    failed('rights', `the login lacks ${what}`, 'Add it to the policy of the ceremony login.'),
+    failed('rights', `the token lacks ${what}`, "Add the missing capabilities to the ceremony token's policy."),
   );
 }
 
@@ -146,41 +146,41 @@ async function audit(session: Session): Promise<Finding[]> {
   const reply = await session.inNamespace('').request('GET', 'sys/audit');
   const devices = reply.status === 200 ? Object.keys(payloadOf(reply)).filter((name) => name.endsWith('/')) : [];
   if (devices.length > 0) {
-    return [passed('audit', `audit devices that take entries: ${devices.join(', ')}`)];
+    return [passed('audit', `working audit devices: ${devices.join(', ')}`)];
   }
   const denied = reply.status === 403;
   return [
     failed(
       'audit',
-      denied ? 'the login may not list audit devices' : 'the server has no audit device that answers',
-      denied ? 'Its policy needs read and sudo on sys/audit.' : 'Enable one on every peer, with the same stanza.',
+      denied ? 'the token is not allowed to list audit devices' : 'the server has no working audit device',
+      denied ? "Grant the token's policy read and sudo on sys/audit." : 'Enable an audit device on every peer, with the same stanza.',
     ),
   ];
 }
 
 function rosterFits(run: PreflightRun, purpose: RotationPurpose, status: OperationStatus, shares: number): Finding {
   const { roster } = run;
-  const mend = 'Have the custodians enroll (quorate custodian enroll), and name the roster in quorate.yaml.';
-  if (roster === undefined) return failed('roster', 'there is no roster of this cluster', mend);
+  const mend = 'Ask the custodians to enroll (quorate custodian enroll), and set roster in quorate.yaml.';
+  if (roster === undefined) return failed('roster', 'this cluster has no roster of custodians', mend);
   const kind = purpose === 'rotate-recovery-key' ? 'recovery' : 'shamir';
   const server = `${status.required} of ${shares}`;
   const own = `${roster.threshold} of ${shareCount(roster)}`;
   if (roster.seal !== kind) {
-    return failed('roster', `the roster is of a ${roster.seal} seal, the cluster's is not`, mend);
+    return failed('roster', `the roster is for a ${roster.seal} seal, which does not match the cluster's seal`, mend);
   }
   if (server !== own) {
-    const finding = `the roster says ${own}, the servers say ${server}`;
+    const finding = `the roster has a threshold of ${own} shares, but the servers report ${server}`;
     return failed(
       'roster',
       finding,
-      'Use the roster of the shares that the servers have now: after a restore, that from the time of the snapshot.',
+      "Use the roster of the servers' current shares. After a restore, that is the roster from the time of the snapshot.",
     );
   }
   if (roster.shares.length < roster.threshold) {
     const finding = `the roster has only ${roster.shares.length} of the ${roster.threshold} shares that are needed`;
     return failed('roster', finding, mend);
   }
-  return passed('roster', `the roster fits: ${own}, generation ${roster.generation}`);
+  return passed('roster', `the roster matches the cluster: ${own}, generation ${roster.generation}`);
 }
 
 /** A custodian who has left cannot enroll, and the rotation that replaces the share must not wait for that. */
@@ -212,7 +212,7 @@ export function quorumCanSign({ remote, roster }: Pick<PreflightRun, 'remote' | 
   if (remote === undefined || roster === undefined) return [];
   const able = roster.shares.filter(({ ssh }) => ssh !== undefined).length;
   const ok = able >= roster.threshold;
-  const finding = `${able} custodians have an SSH key in the roster, of ${roster.threshold} who must sign`;
+  const finding = `${able} custodians have an SSH key in the roster; ${roster.threshold} must sign`;
   const mend =
     "Add each holder's fingerprint (ssh-keygen -lf) to their entry in the roster, under ssh, or run it without --remote.";
   return [ok ? passed(FINDING, finding) : failed(FINDING, finding, mend)];
@@ -229,8 +229,8 @@ export function allCanSign(
   return [
     failed(
       FINDING,
-      `no SSH key is known of ${without.join(', ')}, who must sign for the new share`,
-      'Name it in the script, under ssh, or run it without --remote.',
+      `no SSH key for ${without.join(', ')}; remote custodians must sign for their new share`,
+      'Add the key to the script, under ssh, or run the ceremony without --remote.',
     ),
   ];
 }

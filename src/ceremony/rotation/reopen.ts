@@ -29,7 +29,7 @@ export async function reopen(
   run.people.say('');
   const which = (await areOpen(run, 'one')) ? 'Too few peers' : 'No peer';
   run.people.say(
-    `!!  ${which} of ${run.cluster.name} ${which === 'No peer' ? 'is' : 'are'} open any more. The data on their disks decides now.`,
+    `!!  ${which} of ${run.cluster.name} ${which === 'No peer' ? 'is' : 'are'} still unsealed. The outcome now depends on the data on disk.`,
   );
   await startThoseThatAreDown(run);
   if (sets.length === 0 || (await areOpen(run, enough))) return 'waiting';
@@ -49,10 +49,10 @@ export async function openSealed(run: Run, sets: readonly ShareSet[]): Promise<R
     );
     if (sealed.length === 0) break;
     const names = sealed.map(({ peer }) => peer.name).join(', ');
-    run.people.say(`  Trying ${set.name} on ${names}; if they are not live they are refused, and nothing changes.`);
+    run.people.say(`  Trying ${set.name} on ${names}; invalid shares are rejected and change nothing.`);
     const open = await tryOn(run, sealed, set);
     for (const name of open) opened.set(name, set.name);
-    const finding = open.length === 0 ? `${set.name} open none of ${names}` : `${set.name} open ${open.join(', ')}`;
+    const finding = open.length === 0 ? `${set.name} did not unseal ${names}` : `${set.name} unsealed ${open.join(', ')}`;
     await run.record({ event: 'check', code: REOPENED, ok: open.length > 0, finding: finding.slice(0, 390) });
     run.people.say(`  ${finding}`);
   }
@@ -78,7 +78,7 @@ async function startThoseThatAreDown(run: Run): Promise<void> {
   if (down.length === 0) return;
   const names = down.map(({ peer }) => peer.name).join(', ');
   await askUntil(run, {
-    say: `Start the servers that are down, with the data that they have: ${names}. Leave alone what runs.`,
+    say: `Start the servers that are down, with their existing data: ${names}. Do not touch running servers.`,
     async why() {
       const left = mute(await look(run));
       if (left.length * 2 < run.cluster.peers.length) return undefined;

@@ -21,15 +21,15 @@ const OLD_DEAD = 'old-shares';
 
 /** What the report says, so that nobody takes more comfort from it than there is. */
 const LIMITS = [
-  'With a snapshot from before this rotation the old shares open the cluster as it was then: they are dead only when both are destroyed.',
-  'Until the keyring is rotated, whoever had the old root key can read data written under the present term: after a compromise run rotate-keyring too.',
+  'The old shares still decrypt snapshots from before this rotation. Destroy both the old shares and those snapshots.',
+  'Until the keyring is rotated, a holder of the old root key can read data written under the current key term. After a compromise, also run rotate-keyring.',
 ];
 
 /** The old shares are shown to be dead, nothing is left over, and the roster names the new holders. */
 export function retireStep(plan: Plan): Step {
   return {
     id: RETIRE_STEP,
-    title: 'the old shares are refused, the backup is deleted, nothing is under way, the roster has a new generation',
+    title: "verify that the old shares are rejected, delete the server's share backup, cancel leftover operations, and update the roster",
     who: 'administrator, custodians',
     done: (run) => currentAttempt(run.events)?.events.some(({ event }) => event === 'roster') ?? false,
     async run(run) {
@@ -56,15 +56,15 @@ export function retireStep(plan: Plan): Step {
 function whyNoDrill(roster: Roster | undefined, { threshold }: Pick<Plan, 'threshold'>): string | undefined {
   if (roster === undefined) return undefined;
   if (shareCount(roster) < threshold) {
-    return `${shareCount(roster)} old shares are fewer than the new threshold: there is no drill with them`;
+    return `the old shares cannot be tested: there are only ${shareCount(roster)}, fewer than the new threshold`;
   }
   // So few of them never make the old key, be it alive or dead: the servers would refuse them either way.
   if (roster.threshold > threshold) {
-    return `the new threshold (${threshold}) is below the old one (${roster.threshold}): no drill can show that the old shares are dead`;
+    return `the old shares cannot be tested: the new threshold (${threshold}) is below the old one (${roster.threshold})`;
   }
   // Only the old threshold of custodians has to attend a rotation.
   if (roster.threshold < threshold) {
-    return `the servers now take ${threshold} shares, more than the ${roster.threshold} old ones that a rotation needs: there is no drill with the old shares`;
+    return `the old shares are not tested: the servers now require ${threshold} shares, and the rotation needed only ${roster.threshold}`;
   }
   return undefined;
 }
@@ -84,23 +84,23 @@ async function showOldDead(run: Run, plan: Plan): Promise<void> {
   } catch (error) {
     // Once they were seen to open the root key, nothing but a drill that refuses them will do.
     if (!isQuorateError(error, 'ceremony-interrupted') || drilled.length > 0) throw error;
-    const question = 'The old shares were not shown to be dead, because too few of them are here.';
+    const question = 'Too few old shares were entered to verify that the servers reject them.';
     if (!(await run.people.acceptException(question, 'go on'))) throw error;
     await run.record({
       event: 'exception',
       expected: 'the old shares are refused in a drill',
-      happened: 'too few of them were given',
-      decision: 'went on without',
+      happened: 'too few old shares were entered',
+      decision: 'continued without the drill',
       by: 'administrator',
     });
     return;
   }
-  const finding = opens ? 'the OLD shares still open the root key' : 'the servers refuse the old shares';
+  const finding = opens ? 'the servers still accept the OLD shares' : 'the servers refuse the old shares';
   await run.record({ event: 'check', code: OLD_DEAD, ok: !opens, finding });
   run.people.say(`  ${finding}`);
   if (opens) {
-    throw new QuorateError('shares-wrong', 'the OLD shares still open the root key', {
-      hint: 'Keep both sets safe, restart no peer, and find out which peer led when.',
+    throw new QuorateError('shares-wrong', 'the servers still accept the OLD shares', {
+      hint: 'Keep both sets of shares safe, do not restart any peer, and check the logs for leader changes.',
     });
   }
 }
@@ -110,12 +110,12 @@ async function deleteBackup(run: Run, plan: Plan): Promise<void> {
     const operation = await RotationOperation.on(leadership.session, plan.purpose);
     await operation.deleteBackup();
     if ((await operation.backup()) !== undefined) {
-      throw new QuorateError('server-error', `${operation.peer} still keeps its copy of the new shares`);
+      throw new QuorateError('server-error', `${operation.peer} did not delete its backup of the new shares`);
     }
     await run.record({
       event: 'destroyed',
-      what: "the server's copy of the encrypted new shares",
-      how: 'deleted, and read back as gone',
+      what: "the server's backup of the encrypted new shares",
+      how: 'deleted; a read confirmed the deletion',
     });
   });
 }

@@ -6,7 +6,7 @@ const CODE = 'seal-encrypts';
 
 /** What has to be done before a server can store another key, or make a snapshot. */
 export const MEND_SEAL =
-  'Bring back the HSM or key service that its seal lacks. Where one of several HSMs stays away, lower encrypt_min in the seal stanza, never below the threshold, and restart the peers one by one.';
+  "Make the seal's HSM or key service available again. If one of several HSMs stays offline, lower encrypt_min in the seal stanza, never below the threshold, and restart the peers one by one.";
 
 type SealTrial =
   | { readonly result: 'encrypts' }
@@ -31,7 +31,7 @@ export async function trySealEncryption(session: Session): Promise<SealTrial> {
 /** That a rotation under a seal of its own will not fail at its end, when people have given their shares. */
 export async function sealEncrypts(session: Session): Promise<Finding> {
   const trial = await trySealEncryption(session);
-  if (trial.result === 'encrypts') return passed(CODE, 'the seal encrypts');
-  if (trial.result === 'unknown') return notice(CODE, `Not checked whether the seal encrypts: ${trial.why}`);
-  return failed(CODE, `the seal of ${session.peer.name} does not encrypt: ${trial.why}`, MEND_SEAL);
+  if (trial.result === 'encrypts') return passed(CODE, 'the seal can encrypt');
+  if (trial.result === 'unknown') return notice(CODE, `Could not check whether the seal can encrypt: ${trial.why}`);
+  return failed(CODE, `the seal of ${session.peer.name} cannot encrypt: ${trial.why}`, MEND_SEAL);
 }

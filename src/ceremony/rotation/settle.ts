@@ -27,7 +27,7 @@ const PASSING = new Set([...START_AGAIN, 'server-error', 'server-response', 'rat
 export function settleStep(plan: Plan): Step {
   return {
     id: 'settle',
-    title: 'which shares are live is known, and repaired where neither is',
+    title: 'determine which shares are valid, and repair the cluster if neither set is',
     who: 'administrator, custodians',
     done: (run) => currentAttempt(run.events)?.live !== undefined,
     run: (run) => settle(run, plan),
@@ -46,22 +46,22 @@ async function settle(run: Run, plan: Plan): Promise<void> {
   const away = new Set(await sweep(run, { tolerate: true }));
   for (const name of await leftSealed(run, plan, live)) away.add(name);
   for (const peer of away) {
-    const text = `${peer} is away. Its disk is as it was when it went: it may want the old shares or the new ones. If it takes neither, remove it from Raft (remove-peer), wipe its data and let it join again.`;
+    const text = `${peer} is unavailable, and may need either the old or the new shares. If it accepts neither, remove it from Raft (remove-peer), wipe its data and let it join again.`;
     await note(run, text);
   }
   if (live.set === 'new') {
-    run.people.say('  repaired: the NEW shares are live');
-    await recordLive(run, live, `the NEW shares are live, by ${live.by}`);
+    run.people.say('  repaired: the NEW shares are valid');
+    await recordLive(run, live, `the NEW shares are valid, confirmed by ${live.by}`);
     return;
   }
   // Before it counts as void: what is left of it must not be taken for something that could still be used.
   await withLeader(run, async (leadership) => {
     await (await RotationOperation.on(leadership.session, plan.purpose)).deleteBackup();
   });
-  await recordLive(run, live, `the OLD shares are live, by ${live.by}; the new ones are void`);
-  run.people.say('  repaired: the OLD shares are live, as before the ceremony; the new ones are void.');
-  throw new QuorateError('ceremony-interrupted', 'the rotation did not take effect: the OLD shares are live', {
-    hint: 'Nothing is lost. Find out what went wrong, then resume: the rotation starts over. Void shares can be destroyed.',
+  await recordLive(run, live, `the OLD shares are valid, confirmed by ${live.by}; the new shares are invalid`);
+  run.people.say('  repaired: the OLD shares are valid, as before the ceremony; the new shares are invalid.');
+  throw new QuorateError('ceremony-interrupted', 'the rotation did not take effect: the OLD shares are still valid', {
+    hint: 'Nothing is lost. Find the cause, then resume to start the rotation again. The invalid new shares can be destroyed.',
   });
 }
 
@@ -91,7 +91,7 @@ export async function untilSettled<T>(
     } catch (error) {
       if (!isQuorateError(error) || !PASSING.has(error.code) || tries >= TRIES) throw error;
       run.people.say(`  ${error.message}. ${again.say}`);
-      await run.record({ event: 'note', text: `settling: ${error.code}; ${again.note}` });
+      await run.record({ event: 'note', text: `determining the outcome: ${error.code}; ${again.note}` });
       await sleep(POLL, undefined, { signal: run.signal });
     }
   }
@@ -102,8 +102,8 @@ export function warn(run: Run, events: ReturnType<typeof mustBeUnderWay>['events
   const why = lost?.event === 'request' ? String(lost.actual['said']) : 'quorate was interrupted';
   const where = lost?.event === 'request' ? ` on ${lost.peer}` : '';
   run.people.say('');
-  run.people.say(`!!  The last call of the rotation${where} got no answer that counts (${why}).`);
-  run.people.say(`!!  Do not restart, seal or upgrade any peer of ${run.cluster.name} until this is settled.`);
+  run.people.say(`!!  The outcome of the rotation's final request${where} is unknown (${why}).`);
+  run.people.say(`!!  Do not restart, seal or upgrade any peer of ${run.cluster.name} until this is resolved.`);
   run.people.say('');
 }
 
@@ -124,7 +124,7 @@ function repair(run: Run, plan: Plan): Promise<Live> {
     });
     return given ?? findLive(run, plan, leading);
   };
-  return untilSettled(run, look, { say: 'Looking again; nothing was cancelled.', note: 'looking again' });
+  return untilSettled(run, look, { say: 'Checking again; nothing was cancelled.', note: 'checking again' });
 }
 
 /** Repair 1: where the leader still holds the verification, the new shares given there again settle everything. */
@@ -133,18 +133,18 @@ async function giveAgain(run: Run, plan: Plan, leadership: Leadership): Promise<
   const held = (await operation.holds(mustBeUnderWay(run).nonce)) ? await operation.verification() : undefined;
   if (held === undefined) return undefined;
   const count = `${held.progress} of ${held.threshold}`;
-  run.people.say(`  ${operation.peer} leads and still holds the verification (${count}). Nothing was cancelled.`);
+  run.people.say(`  ${operation.peer} is active and still has the pending verification (${count}). Nothing was cancelled.`);
   run.people.say(
-    `  Giving the ${held.threshold} new shares again on ${operation.peer} settles it, whatever the lost call did.`,
+    `  Submit ${held.threshold} new shares again to complete the rotation on ${operation.peer}, whatever the lost request did.`,
   );
   await run.record({
     event: 'note',
-    text: `${operation.peer} still holds the verification (${count}); nothing was cancelled`,
+    text: `${operation.peer} still has the pending verification (${count}); nothing was cancelled`,
   });
   const outcome = await collectNew(run, plan.purpose, leadership, newShares(run, plan));
   if (outcome.kind === 'complete') return { set: 'new', by: 'giving the new shares again' };
   const why = outcome.kind === 'open' ? outcome.why : outcome.kind;
-  throw new QuorateError('leader-changed', `the new shares were given again, and ${why}`);
+  throw new QuorateError('leader-changed', `the new shares were submitted again, without confirmation: ${why}`);
 }
 
 /**
@@ -154,9 +154,9 @@ async function giveAgain(run: Run, plan: Plan, leadership: Leadership): Promise<
 async function openAgain(run: Run, plan: Plan, opened: { without: number }): Promise<boolean> {
   if (opened.without >= STOPS && !(await areOpen(run, 'a majority'))) {
     run.people.say(
-      '!!  Shares open peers, which stop as soon as they are to lead: the root key was only partly written.',
+      '!!  The peers unseal, but stop as soon as they become active: the root key was only partly written.',
     );
-    await recordNoLiveSet(run, `peers of ${run.cluster.name} that shares open stop as soon as they are to lead`);
+    await recordNoLiveSet(run, `the peers of ${run.cluster.name} unseal, but stop as soon as they become active`);
     throw lostSets(run);
   }
   const sets = [newShares(run, plan), presentShares(run, 'the old shares')];
@@ -183,7 +183,7 @@ export async function withLeader<T>(
       leadership = await Leadership.find(run);
     } catch (error) {
       if (!isQuorateError(error) || !PASSING.has(error.code) || Date.now() > deadline) throw error;
-      if (!told) run.people.say('  No peer leads yet. Waiting; nothing was cancelled.');
+      if (!told) run.people.say('  Waiting for an active node; nothing was cancelled.');
       told = true;
       if (error.code === 'not-ready' && (await openAgain())) continue;
       await sleep(POLL, undefined, { signal: run.signal });

@@ -20,7 +20,7 @@ const FRESH = 300_000;
 export function snapshotStep(plan: Plan): Step {
   return {
     id: 'snapshot',
-    title: 'a snapshot, streamed to a new file; its hash is recorded',
+    title: 'save a snapshot to a new file, and record its hash',
     who: 'administrator',
     done: (run) => {
       const attempt = currentAttempt(run.events);
@@ -44,7 +44,7 @@ export async function freshSnapshot(run: Run, plan: SnapshotPlan): Promise<void>
   const { events, followsPartlyWritten } = mustBeUnderWay(run);
   if (followsPartlyWritten) {
     const text =
-      'no new snapshot, since the disk may hold a partly written key: keep the last one, which recovery needs';
+      'no new snapshot was taken, because the stored key may be partly written: keep the previous snapshot for recovery';
     await note(run, text);
     return;
   }
@@ -68,7 +68,7 @@ export async function takeSnapshot(run: Run, plan: SnapshotPlan): Promise<void> 
   return onLeader(run, async (leadership) => {
     const { storageType } = await leadership.peer.sealStatus({ signal: run.signal });
     if (storageType !== '' && storageType !== 'raft') {
-      await run.record({ event: 'note', text: `storage is ${storageType}: its own tools take the snapshot` });
+      await run.record({ event: 'note', text: `storage is ${storageType}: the snapshot must be taken with that backend's tools` });
       const say = `${BY_HAND} (${storageType}) now, with its own tools.`;
       await haveDone(run, say, { fields: ['where it is'] });
       return;
@@ -81,7 +81,7 @@ export async function takeSnapshot(run: Run, plan: SnapshotPlan): Promise<void> 
     run.people.say(`  snapshot  ${path}${kept}`);
     if (kept !== '') await run.record({ event: 'note', text: `the snapshot${kept}`.slice(0, 390) });
     if (before?.event !== 'snapshot') return;
-    const text = `a newer snapshot takes the place of this one, which must be destroyed too: ${before.file}`;
+    const text = `this snapshot is superseded by a newer one, and must also be destroyed: ${before.file}`;
     await note(run, text);
   });
 }

@@ -51,7 +51,7 @@ async function isShut(run: Run): Promise<boolean> {
 export function openStep(plan?: Plan): Step {
   return {
     id: 'open',
-    title: 'the cluster is locked for other ceremonies, and nothing else is under way on any peer',
+    title: 'take the ceremony lock, and check that no key operation is in progress on any peer',
     who: 'administrator',
     done: () => false,
     async run(run) {

@@ -34,15 +34,15 @@ export async function sweep(run: Run, options: SweepOptions = {}): Promise<reado
   if (unknown.length === 0) return [];
   const why = unknown.map(({ peer, why: reason }) => `${peer}: ${reason}`).join('; ');
   if (options.tolerate !== true) {
-    throw new QuorateError('not-ready', `not every peer can be asked what is under way there: ${why}`, {
-      hint: 'A peer that cannot be asked may hold an operation that comes alive later. Fix it, then resume; one that no shares open any more is removed from Raft, wiped, and joins anew.',
+    throw new QuorateError('not-ready', `cannot check every peer for key operations in progress: ${why}`, {
+      hint: 'An unchecked peer may have a pending operation that resumes later. Fix the peer, then resume. If no shares unseal it, remove it from Raft, wipe its data and let it join again.',
     });
   }
   await run.record({
     event: 'exception',
-    expected: 'every peer says what is under way on it',
+    expected: 'every peer reports its key operations in progress',
     happened: why.slice(0, 390),
-    decision: 'goes on; they are asked again later',
+    decision: 'continued; the peers are checked again later',
     by: 'quorate',
   });
   return unknown.map(({ peer }) => peer);
@@ -63,8 +63,8 @@ async function lookUntilAllAnswer(run: Run): Promise<Look> {
 async function cancelOne(run: Run, one: UnderWay): Promise<void> {
   const own = isOwn(run.events, one.nonce, one.progress);
   if (!own && !(await mayCancel(run, one))) {
-    throw new QuorateError('ceremony-locked', `${one.peer.name} holds ${one.what} that is not of this ceremony`, {
-      hint: `Find out who runs it. To cancel it: ${cancelCommand(one.peer, one.path, one.nonce)}`,
+    throw new QuorateError('ceremony-locked', `${one.peer.name} has ${one.what} in progress that this ceremony did not start`, {
+      hint: `Find out who started it. To cancel it: ${cancelCommand(one.peer, one.path, one.nonce)}`,
     });
   }
   await cancel(run, one, own ? 'own' : 'agreed');
@@ -75,14 +75,14 @@ export function mayCancel(
   { people }: Pick<Run, 'people'>,
   { peer, what, nonce, progress }: Omit<UnderWay, 'path'>,
 ): Promise<boolean> {
-  const question = `${peer.name} holds ${what} (nonce ${nonce}, progress ${progress}) that is not of this ceremony. It is cancelled only when nobody is at it.`;
+  const question = `${peer.name} has ${what} in progress (nonce ${nonce}, progress ${progress}) that this ceremony did not start. Cancel it only if it is abandoned.`;
   return people.acceptException(question, 'cancel');
 }
 
 /** Why an operation is cancelled, as the record says it. */
 const WHY = {
   own: { whose: 'started by this ceremony', decision: 'cancelled', by: 'quorate' },
-  agreed: { whose: 'not of this ceremony', decision: 'cancelled after asking', by: 'administrator' },
+  agreed: { whose: 'started outside this ceremony', decision: 'cancelled after confirmation', by: 'administrator' },
   left: { whose: 'left by a ceremony that was killed', decision: 'cancelled', by: 'quorate' },
 } as const;
 
@@ -91,14 +91,14 @@ async function cancel(run: Run, { peer, what, path, nonce }: UnderWay, why: keyo
   const cancelled = await withSession(run, peer, async (session) => {
     if ((await cancelOperation(session, path, nonce, LOOK_TIMEOUT)) !== undefined) return true;
     if ((await lookAt(session, path, LOOK_TIMEOUT)) === undefined) return false;
-    throw new QuorateError('ceremony-locked', `somebody has started another operation on ${peer.name} meanwhile`, {
-      hint: 'Nothing of it was cancelled. Find out who, and run the ceremony again when they are done.',
+    throw new QuorateError('ceremony-locked', `another client has just started a key operation on ${peer.name}`, {
+      hint: 'That operation was not cancelled. Find out who started it, and run the ceremony again when it has finished.',
     });
   });
   if (!cancelled) return;
   await run.record({
     event: 'exception',
-    expected: `nothing under way on ${peer.name}`,
+    expected: `no key operation in progress on ${peer.name}`,
     happened: `${what} with nonce ${nonce}, ${WHY[why].whose}`,
     decision: WHY[why].decision,
     by: WHY[why].by,

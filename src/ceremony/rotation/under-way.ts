@@ -32,13 +32,13 @@ export interface Look {
 }
 
 const KINDS = [
-  { purpose: 'rotate-root-key', what: 'a rotation of the root key', part: 'init' },
-  { purpose: 'rotate-recovery-key', what: 'a rotation of the recovery key', part: 'init' },
-  { purpose: 'generate-root', what: 'the generation of a root token', part: 'attempt' },
+  { purpose: 'rotate-root-key', what: 'a root key rotation', part: 'init' },
+  { purpose: 'rotate-recovery-key', what: 'a recovery key rotation', part: 'init' },
+  { purpose: 'generate-root', what: 'a root token generation', part: 'attempt' },
 ] as const;
 
 /** The old paths, which are a second, independent state machine where an OpenBao listener enables them. */
-const LEGACY = [{ path: 'sys/rekey/init', what: 'a rekey by the legacy path' }] as const;
+const LEGACY = [{ path: 'sys/rekey/init', what: 'a legacy rekey' }] as const;
 
 /**
  * Asks every peer what it holds. Each peer's rotations are its own: one that stepped down keeps them in its memory,
@@ -131,7 +131,7 @@ async function held(session: Session, hasNewLeader: boolean): Promise<readonly U
       continue;
     }
     if (Date.now() > deadline) {
-      throw new QuorateError('not-ready', `${session.peer.name} answers for the leader and not for itself`);
+      throw new QuorateError('not-ready', `${session.peer.name} forwards requests to the active node, so its own state cannot be read`);
     }
     await sleep(POLL);
   }
@@ -152,7 +152,7 @@ async function ask(session: Session, legacy: boolean): Promise<readonly UnderWay
   for (const { path, what, optional } of questions) {
     const status = await statusOf(session, path, optional);
     if (status?.started !== true) continue;
-    const phase = status.verificationNonce === '' ? '' : ', whose new shares wait for their verification';
+    const phase = status.verificationNonce === '' ? '' : ' (awaiting verification)';
     list.push({ peer, what: `${what}${phase}`, path, nonce: status.nonce, progress: status.progress });
   }
   return list;
@@ -200,19 +200,19 @@ export async function underWayFindings(run: Pick<Run, 'cluster' | 'login' | 'sig
   const busy = underWay.map(({ peer, what, nonce, path }) =>
     failed(
       UNDER_WAY,
-      `${peer.name} holds ${what} (nonce ${nonce})`,
-      `Find out who runs it. When nobody does: at a terminal, quorate offers to cancel it; by hand: ${cancelCommand(peer, path, nonce)}`,
+      `${peer.name} has ${what} in progress (nonce ${nonce})`,
+      `Find out who started it. If it is abandoned, run quorate at a terminal, which offers to cancel it, or cancel it manually: ${cancelCommand(peer, path, nonce)}`,
     ),
   );
   const mute = unknown.map(({ peer, why }) =>
     failed(
       'idle',
-      `${peer} does not tell what is under way on it: ${why}`,
-      'The ceremony login must work on every peer. What one that does not answer holds comes alive when it leads again.',
+      `cannot check ${peer} for key operations in progress: ${why}`,
+      'Make sure that the ceremony can log in on every peer. A pending operation on an unchecked peer resumes when that peer becomes active.',
     ),
   );
   if (busy.length + mute.length > 0) return [...busy, ...mute];
-  return [passed(UNDER_WAY, 'nothing is under way on any peer')];
+  return [passed(UNDER_WAY, 'no key operation is in progress on any peer')];
 }
 
 const REPLICATION = 3000;

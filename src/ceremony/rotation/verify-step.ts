@@ -14,13 +14,13 @@ import { acceptedIn, failed, faultsIn, toCheckFields } from '../findings.ts';
 import { isErrorFinding } from '../../core/finding.ts';
 
 const TRIES = 3;
-const WAITS = 'Nothing has taken effect, and the rotation waits on the leader. Fix these and resume the ceremony.';
+const WAITS = 'Nothing has taken effect, and the rotation is pending on the active node. Fix these problems and resume the ceremony.';
 
 /** New shares make the rotation take effect. */
 export function verifyStep(plan: Plan): Step {
   return {
     id: 'verify',
-    title: `${plan.threshold} new shares make the rotation take effect`,
+    title: `submit ${plan.threshold} new shares to make the rotation take effect`,
     who: 'custodians',
     done: (run) => currentAttempt(run.events)?.lastCallSent === true,
     async run(run) {
@@ -48,7 +48,7 @@ async function verify(run: Run, plan: Plan): Promise<void> {
   return onLeader(run, async (leadership) => {
     const operation = await RotationOperation.on(leadership.session, plan.purpose);
     if (!(await operation.holds(nonce))) {
-      throw new QuorateError('leader-changed', `${operation.peer} leads now and does not hold this rotation`);
+      throw new QuorateError('leader-changed', `${operation.peer} is now the active node, and has no state for this rotation`);
     }
     // Remote custodians may give the last share from their invitation on: it is looked at right before that.
     if (run.remote === undefined) await assertReady(run, leadership, WAITS);
@@ -60,7 +60,7 @@ async function verify(run: Run, plan: Plan): Promise<void> {
       await recordLive(
         run,
         { set: 'new', by: 'the reply' },
-        'the server answered 200 to the last share: the NEW shares are live',
+        'the server accepted the last share (200): the NEW shares are valid',
       );
     }
     // Anything else is for the next step, which looks before it does anything.
@@ -78,7 +78,7 @@ export async function assertReady(run: Run, leadership: Leadership, hint: string
   const sealed = surveys
     .filter((one) => !isOpen(one))
     .map(({ peer, state }) =>
-      failed('unsealed', `${peer.name} is ${state}`, 'All peers must be unsealed: fix it and resume.'),
+      failed('unsealed', `${peer.name} is ${state}`, 'Start and unseal every peer, then resume.'),
     );
   const voters = sealed.length > 0 ? [] : await votersHealthy(run, leadership.session);
   for (const finding of [...sealed, ...voters]) {
@@ -88,7 +88,7 @@ export async function assertReady(run: Run, leadership: Leadership, hint: string
   const unfit = [...sealed, ...voters].filter(isErrorFinding).filter(({ code }) => !accepted.has(code));
   if (unfit.length === 0) return;
   await leadership.check(run);
-  throw new QuorateError('preflight-failed', 'the cluster is not fit for the last call, which was not made', {
+  throw new QuorateError('preflight-failed', 'the cluster is not healthy, so the final request of the rotation was not sent', {
     faults: faultsIn(unfit),
     hint,
   });

@@ -31,7 +31,7 @@ const autopilot = v.object({
 
 export type Autopilot = v.InferOutput<typeof autopilot>;
 
-const FIX_LAG = 'Start or unseal it if need be, and wait until it has caught up. A lagging peer can miss a rotation.';
+const FIX_LAG = 'Start or unseal the peer if necessary, and wait until it has caught up. A lagging peer can miss a rotation.';
 const FIX_MEMBERS =
   'Compare quorate.yaml with `operator raft list-peers`: add the missing peers, and delete those that were removed.';
 
@@ -50,7 +50,7 @@ export async function votersHealthy(
 ): Promise<readonly Finding[]> {
   const { storageType } = await session.peer.sealStatus({ signal: run.signal });
   if (storageType !== '' && storageType !== 'raft') {
-    return [passed(VOTERS, `storage is ${storageType}: its own tools tell whether it is healthy`)];
+    return [passed(VOTERS, `storage is ${storageType}: check its health with that backend's tools`)];
   }
   const first = await readState(run, session);
   if (!('servers' in first)) return [first];
@@ -80,8 +80,8 @@ async function readState(run: Pick<Run, 'signal'>, session: Session): Promise<Au
   if (reply.status === 200 && parsed.success) return parsed.output;
   return failed(
     VOTERS,
-    `the state of Raft cannot be read: ${refusal(session.peer.name, `GET ${path}`, reply).message}`,
-    `The ceremony login needs read on ${path}.`,
+    `cannot read the Raft autopilot state: ${refusal(session.peer.name, `GET ${path}`, reply).message}`,
+    `Grant the ceremony token read on ${path}.`,
   );
 }
 
@@ -94,14 +94,14 @@ export function voterFaults(state: Autopilot, start: number, peers: number): str
   const servers = Object.entries(state.servers);
   const faults = servers.flatMap(([id, one]) => {
     const name = one.name ?? id;
-    if (one.status !== 'leader' && one.status !== 'voter') return [`${name} is no voter (${one.status})`];
-    if (milliseconds(one.last_contact) > HEARD_WITHIN) return [`${name} was last heard ${one.last_contact} ago`];
+    if (one.status !== 'leader' && one.status !== 'voter') return [`${name} is not a voter (${one.status})`];
+    if (milliseconds(one.last_contact) > HEARD_WITHIN) return [`the last contact with ${name} was ${one.last_contact} ago`];
     const behind = start - one.last_index;
     if (behind > 0) return [`${name} is ${counted(behind, 'entry', 'entries')} behind`];
     return one.healthy ? [] : [`${name} is not healthy`];
   });
   if (servers.length !== peers) {
-    faults.push(`Raft knows ${servers.length} peers, quorate.yaml ${peers}`);
+    faults.push(`Raft has ${servers.length} peers, but quorate.yaml lists ${peers}`);
   }
   if (servers.length >= 3 && state.failure_tolerance < 1) faults.push('the loss of one peer would stop the cluster');
   return faults;

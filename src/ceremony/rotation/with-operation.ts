@@ -44,10 +44,10 @@ export async function withOperation<T>(
         await cancelOwn(run, leadership, operation).catch(() => undefined);
       const unsettled = use === 'rotation' && currentAttempt(run.events)?.lastCallSent === true;
       if (!isQuorateError(error) || !START_AGAIN.has(error.code) || tries === TRIES || unsettled) throw error;
-      run.people.say(`${error.message}. The ${use} starts again from the beginning; shares must be given again.`);
+      run.people.say(`${error.message}. The ${use} starts again from the beginning; submit the shares again.`);
       await run.record({
         event: 'exception',
-        expected: `one leader during the ${use}`,
+        expected: `no leader change during the ${use}`,
         happened: `${error.code}: ${error.message}`.slice(0, 390),
         decision: 'cancelled on every peer and started again',
         by: 'quorate',
@@ -107,7 +107,7 @@ async function start(
   await leadership.check(run);
   const { nonce, shares, threshold, replyText } = await recordStart(run, use, () => operation.start(request));
   if (nonce === '' || shares !== request.shares || threshold !== request.threshold) {
-    throw new QuorateError('server-response', `${operation.peer} started another operation than was asked for`);
+    throw new QuorateError('server-response', `${operation.peer} started a rotation that does not match the request`);
   }
   await run.record({
     event: 'request',

@@ -40,8 +40,8 @@ export async function appliesSnapshot(
     const lasted = Date.now() - since;
     if (state === 'another cluster') return true;
     if (state === 'empty') {
-      throw new QuorateError('not-ready', `${peer.name} is not initialised any more: it was started with other data`, {
-        hint: `Nothing is lost: resume the ceremony, which begins again with an empty data folder on ${peer.name}.`,
+      throw new QuorateError('not-ready', `${peer.name} is no longer initialised: it was started with a different data folder`, {
+        hint: `Nothing is lost. Resume the ceremony to start again with an empty data folder on ${peer.name}.`,
       });
     }
     if (state === 'throwaway' && lasted > BEGINS_WITHIN) return false;
@@ -100,7 +100,7 @@ async function opens(run: Pick<Run, 'signal'>, peer: Peer, { shares }: Throwaway
 }
 
 function staysSealed(peer: Peer): QuorateError {
-  return new QuorateError('not-ready', `${peer.name} took the snapshot and has not opened itself`, {
-    hint: `Does its seal answer? See the log of ${peer.name}. Then resume, which begins again with an empty data folder.`,
+  return new QuorateError('not-ready', `${peer.name} accepted the snapshot, but did not auto-unseal`, {
+    hint: `Check the log of ${peer.name} and that its HSM or key service responds. Then resume to start again with an empty data folder.`,
   });
 }

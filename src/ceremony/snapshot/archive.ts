@@ -65,12 +65,12 @@ export async function* readArchive(
   } catch (error) {
     if (error === readError || !(error instanceof MalformedMessage || isQuorateError(error, 'file-invalid')))
       throw error;
-    throw invalidSnapshot(name, 'is damaged or cut off, or is not a Raft snapshot');
+    throw invalidSnapshot(name, 'is corrupt or truncated, or is not a Raft snapshot');
   }
   const listed = texts[CHECKSUMS].split('\n');
   for (const [file, hash] of Object.entries(hashes)) {
     if (listed.includes(`${hash.digest('hex')}  ${file}`)) continue;
-    throw invalidSnapshot(name, `is damaged: its ${file} does not match its checksum`);
+    throw invalidSnapshot(name, `is corrupt: its ${file} does not match its checksum`);
   }
   const meta = v.safeParse(v.pipe(v.string(), v.parseJson(), metaSchema), texts[META]);
   if (!meta.success || !splitter.isComplete) throw invalidSnapshot(name, 'is not in the format of a Raft snapshot');

@@ -60,9 +60,9 @@ export async function chooseSnapshot(
         : ` Its manifest names ${manifest.cluster}, id ${manifest['cluster-id'] ?? 'unknown'}.`;
     throw new QuorateError(
       'cluster-mismatch',
-      `${snapshot.path} is a snapshot of another cluster than ${run.cluster.name}`,
+      `${snapshot.path} is a snapshot of a cluster other than ${run.cluster.name}`,
       {
-        hint: `Nothing was changed.${origin} Choose the cluster with --cluster. To replace a cluster by another, empty its peers and move its roster away first.`,
+        hint: `Nothing was changed.${origin} Choose the cluster with --cluster. To replace one cluster with another, empty its peers and move its roster away first.`,
       },
     );
   }
@@ -88,7 +88,7 @@ export function describeChoice({ snapshot, roster, isAssumed }: ChosenSnapshot):
   const shares = `${describeQuorum(quorum)} ${seal === 'shamir' ? 'unseal' : 'recovery'} shares`;
   const generation =
     roster === undefined ? 'no roster' : `${isAssumed ? 'presumably ' : ''}generation ${roster.generation}`;
-  return `${basename(path).slice(0, 200)} is whole: ${entries} entries of ${minuteOf(taken)} UTC; ${shares}, ${generation}`;
+  return `${basename(path).slice(0, 200)} is intact: ${entries} entries, taken ${minuteOf(taken)} UTC; ${shares}, ${generation}`;
 }
 
 /** Binds the ceremony to this file and generation. */
@@ -115,7 +115,7 @@ export async function resumeChoice(run: Run, script: SnapshotScript): Promise<Ch
   const snapshot = loaded.get(script) ?? (await loadSnapshot(resolve(run.scriptFolder, script.file)));
   if (snapshot.digest !== digest) {
     throw new QuorateError('record-invalid', `${snapshot.path} is not the snapshot that this ceremony began with`, {
-      hint: 'Put that file back, and resume the ceremony.',
+      hint: 'Put the original snapshot file back, and resume the ceremony.',
     });
   }
   loaded.set(script, snapshot);

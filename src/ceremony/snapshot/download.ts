@@ -62,13 +62,13 @@ async function explainCutOff(session: Session, error: unknown): Promise<never> {
   const { name } = session.peer;
   const trial = await trySealEncryption(session);
   if (trial.result !== 'fails') {
-    throw new QuorateError('server-response', `${name} sent a snapshot that is not whole`, {
-      hint: `The log of ${name} may say why. Then try again.`,
+    throw new QuorateError('server-response', `${name} sent an incomplete snapshot`, {
+      hint: `Check the log of ${name}, then try again.`,
     });
   }
   throw new QuorateError(
     'preflight-failed',
-    `${name} sends no whole snapshot, as its seal does not encrypt: ${trial.why}`,
+    `${name} sent an incomplete snapshot, because its seal cannot encrypt: ${trial.why}`,
     { hint: MEND_SEAL },
   );
 }

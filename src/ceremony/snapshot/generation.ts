@@ -34,7 +34,7 @@ export function findRoster(snapshot: Keys & Pick<SnapshotFacts, 'taken'>, clues:
   const { named, generation, hasCurrentKeys, fromManifest, doubted, current } = clues;
   if (named !== undefined) {
     if (fitsSnapshot(named, snapshot)) return named;
-    throw noFit(snapshot, 'the roster that was named has others');
+    throw noFit(snapshot, 'the specified roster does not match');
   }
   const saved = generation === undefined || generation === fromManifest?.generation ? fromManifest : undefined;
   if (current === undefined) return saved;
@@ -46,24 +46,24 @@ export function findRoster(snapshot: Keys & Pick<SnapshotFacts, 'taken'>, clues:
   if (generation !== undefined) {
     const chosen = candidates.find((one) => one.generation === generation);
     if (chosen !== undefined) return chosen;
-    throw noFit(snapshot, `the roster has no generation ${generation} with these`);
+    throw noFit(snapshot, `the roster has no matching generation ${generation}`);
   }
   const plausible = candidates.filter((one) => doubted === undefined || !haveCommonShare(one, doubted));
   const [newest] = plausible;
   if (newest === undefined && candidates.length > 0) {
     throw new QuorateError(
       'roster-invalid',
-      "the cluster's keys had changed since this roster when the snapshot was saved",
+      "the roster may be out of date: the cluster's keys changed before the snapshot was saved",
       {
-        hint: `Name the roster of the rotation before the snapshot with --roster FILE. If the shares were not rotated, add --generation ${candidates[0]?.generation ?? 0}.`,
+        hint: `Pass the roster of the last rotation before the snapshot with --roster FILE. If the shares were not rotated, add --generation ${candidates[0]?.generation ?? 0}.`,
       },
     );
   }
-  if (newest === undefined) throw noFit(snapshot, 'no generation of the roster has these');
+  if (newest === undefined) throw noFit(snapshot, 'no generation of the roster matches');
   if (plausible.length === 1 || (newest === currentFit && wasProvedBefore(current, snapshot.taken))) return newest;
   const numbers = plausible.map((one) => one.generation).join(', ');
-  throw new QuorateError('roster-invalid', `the snapshot's shares may be of several generations: ${numbers}`, {
-    hint: `Name the generation that was in use on ${snapshot.taken.slice(0, 10)} with --generation N. quorate ceremony records lists the rotations.`,
+  throw new QuorateError('roster-invalid', `the snapshot matches several generations of shares: ${numbers}`, {
+    hint: `Pass the generation that was in use on ${snapshot.taken.slice(0, 10)} with --generation N. quorate ceremony records lists the rotations.`,
   });
 }
 
@@ -109,7 +109,7 @@ function noFit(keys: Keys, mismatch: string): QuorateError {
   const kind = keys.seal === 'shamir' ? 'unseal' : 'recovery';
   return new QuorateError(
     'roster-invalid',
-    `the snapshot has ${describeQuorum(keys.quorum)} ${kind} shares, and ${mismatch}`,
-    { hint: "It may be another cluster's snapshot. Otherwise name the roster of its time with --roster FILE." },
+    `the snapshot has ${describeQuorum(keys.quorum)} ${kind} shares, but ${mismatch}`,
+    { hint: 'Check that the snapshot is from this cluster, and pass the roster from the time of the snapshot with --roster FILE.' },
   );
 }

@@ -99,7 +99,7 @@ export async function inspectSnapshot(chunks: AsyncIterable<Uint8Array>, name: s
     if (release !== undefined && compareVersions(release, version ?? '') > 0) version = release;
   }
   const seal = readSealConfig(kept, SEAL_CONFIG);
-  if (seal === undefined) throw invalidSnapshot(name, 'holds no seal configuration, so no server could unseal it');
+  if (seal === undefined) throw invalidSnapshot(name, 'contains no seal configuration, so no server could unseal it');
   const isShamir = seal.type === 'shamir' || seal.type === '';
   const numbers = isShamir ? seal : readSealConfig(kept, RECOVERY_CONFIG);
   const fingerprint = (key: string): string =>

@@ -17,13 +17,13 @@ export interface SnapshotFile extends SnapshotFacts {
 export async function loadSnapshot(path: string): Promise<SnapshotFile> {
   if (path.endsWith(MANIFEST_SUFFIX)) {
     throw new QuorateError('file-invalid', `${path} is a manifest, not a snapshot`, {
-      hint: `Name the snapshot itself: ${basename(path, MANIFEST_SUFFIX)}`,
+      hint: `Pass the snapshot file instead: ${basename(path, MANIFEST_SUFFIX)}`,
     });
   }
   const without = `To use the snapshot without its manifest, move ${basename(path)}${MANIFEST_SUFFIX} away.`;
   const manifest = await readManifest(path).catch((error: unknown) => {
     if (!isQuorateError(error, 'document-invalid')) throw error;
-    throw new QuorateError('snapshot-invalid', `the manifest of ${path} is damaged`, {
+    throw new QuorateError('snapshot-invalid', `the manifest of ${path} is corrupt`, {
       faults: error.faults,
       hint: without,
     });

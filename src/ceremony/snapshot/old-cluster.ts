@@ -55,14 +55,14 @@ export async function checkOldCluster(
   if (list('answers') !== '') {
     return failed(
       OLD_CLUSTER,
-      `the cluster that wrote the snapshot still answers at ${list('answers')}`,
-      'Stop its servers first: a second copy revokes its leases and changes its database passwords. To try a snapshot, use quorate snapshot verify --open.',
+      `the snapshot's original cluster is still running at ${list('answers')}`,
+      'Stop its servers first: a second copy revokes its leases and changes its database passwords. To test a snapshot, use quorate snapshot verify --open.',
     );
   }
   if (list('unknown') !== '' || results.length === 0) {
     return failed(
       OLD_CLUSTER_UNKNOWN,
-      `cannot tell whether the cluster that wrote the snapshot still runs: ${list('unknown') || 'it names no address'}`,
+      `cannot determine whether the snapshot's original cluster is still running: ${list('unknown') || 'no address is known'}`,
       `Make sure that those servers are off and stay off. Then add --accept ${OLD_CLUSTER_UNKNOWN} --reason TEXT.`,
     );
   }

@@ -44,7 +44,7 @@ export async function readEveryEntry(
       result[outcome] += 1;
       if (outcome === 'failed' && result.failures.length < MAX_LISTED_FAILURES) {
         result.failures.push(
-          error?.code === 'usage' ? 'an entry has a name that no URL can express' : (error?.message ?? ''),
+          error?.code === 'usage' ? 'the name of a storage entry cannot be used in a URL' : (error?.message ?? ''),
         );
       }
       onProgress((done += 1));

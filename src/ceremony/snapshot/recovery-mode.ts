@@ -103,7 +103,7 @@ async function generateRecoveryToken({ signal }: Run, peer: Peer, held: HeldShar
       const sealFailure = findSealFailure(peer.name, reply);
       if (sealFailure !== undefined) {
         throw new QuorateError('server-error', sealFailure.message, {
-          hint: "The cluster is not affected. Check that the seal's file names the key of the snapshot's time, and that this machine may decrypt with it.",
+          hint: "The cluster is not affected. Check that the seal configuration names the key that was in use when the snapshot was taken, and that this machine may decrypt with it.",
         });
       }
       const answer = readAnswer(peer.name, reply);
@@ -112,7 +112,7 @@ async function generateRecoveryToken({ signal }: Run, peer: Peer, held: HeldShar
       // Only a failed decryption is the shares' fault. Any later failure is reported in the same words otherwise.
       const said = reply.errors.join('; ');
       if (answer.kind === 'wrong set' && !/unable to retrieve stored keys(?!: invalid key)|barrier/.test(said)) {
-        throw new QuorateError('shares-wrong', 'the shares given do not open the snapshot', {
+        throw new QuorateError('shares-wrong', 'the shares do not decrypt the snapshot', {
           hint: OTHER_GENERATION,
         });
       }
@@ -120,7 +120,7 @@ async function generateRecoveryToken({ signal }: Run, peer: Peer, held: HeldShar
         hint: 'Use the server and version that wrote the snapshot (QUORATE_BAO, QUORATE_VAULT), and its seal.',
       });
     }
-    throw new QuorateError('server-response', "the temporary server wants more shares than the snapshot's threshold");
+    throw new QuorateError('server-response', "the temporary server requires more shares than the snapshot's threshold");
   } finally {
     otp.wipe();
     session.close();
@@ -143,12 +143,12 @@ export const TEMPORARY_SERVER = 'temporary-server';
 export async function checkTemporaryServer(run: PreflightRun, flavour: Flavour): Promise<Finding> {
   if (run.remote !== undefined) {
     const finding = 'remote custodians cannot reach a temporary server on this machine';
-    return failed(TEMPORARY_SERVER, finding, 'Have a threshold of custodians at this terminal, and omit --remote.');
+    return failed(TEMPORARY_SERVER, finding, 'Gather a threshold of custodians at this terminal, and omit --remote.');
   }
   try {
-    if (run.temporaryServers === undefined) throw new QuorateError('program-missing', 'no server can be started here');
+    if (run.temporaryServers === undefined) throw new QuorateError('program-missing', 'cannot start a temporary server here');
     await run.temporaryServers.findProgram(flavour);
-    return passed(TEMPORARY_SERVER, `${FLAVOUR_NAMES[flavour]} is installed here, to open the snapshot with`);
+    return passed(TEMPORARY_SERVER, `${FLAVOUR_NAMES[flavour]} is installed, so the snapshot can be opened here`);
   } catch (error) {
     if (!isQuorateError(error, 'program-missing')) throw error;
     return failed(TEMPORARY_SERVER, `the snapshot cannot be opened here: ${error.message}`, error.hint ?? '');

@@ -9,7 +9,7 @@ const SNAPSHOT_OPENS = 'snapshot-opens';
 
 /** What to do when quorate has taken the wrong roster for a snapshot. A resumed ceremony keeps its choice. */
 export const OTHER_GENERATION =
-  'A snapshot opens only with the shares of its time. If those are others, start again with --generation N, or with --roster FILE from the record of their rotation.';
+  'A snapshot needs the shares that were valid when it was taken. To use other shares, start again with --generation N, or with --roster FILE from the record of their rotation.';
 
 /** Returns the snapshot's shares as custodians are asked for them. */
 export function snapshotShares(run: Pick<Run, 'roster'>, roster: Roster | undefined): ShareSet {
@@ -21,7 +21,7 @@ export function snapshotShares(run: Pick<Run, 'roster'>, roster: Roster | undefi
 export function collectSnapshotShares(run: Run, held: HeldShares, set: ShareSet, threshold: number): Promise<void> {
   const refused: Run['people']['refused'] = (error) => {
     if (error.code !== 'share-unknown' && error.code !== 'share-generation') return run.people.refused(error);
-    const message = `that is not a share of generation ${set.roster?.generation ?? 0}, which quorate expects for this snapshot. Not sent.`;
+    const message = `this is not a share of generation ${set.roster?.generation ?? 0}, which quorate expects for this snapshot. Not sent.`;
     return run.people.refused(new QuorateError(error.code, message, { hint: OTHER_GENERATION }));
   };
   return held.collect(runWith(run, { people: { refused } }), set, threshold);

@@ -36,8 +36,8 @@ export class Throwaway {
     const reply = await peer.initialise(request, { timeout: INIT_TIMEOUT });
     try {
       if (reply.shares.length !== size || reply.rootToken.length === 0) {
-        throw new QuorateError('server-response', `${peer.name} answered the init in an unknown shape`, {
-          hint: 'Nothing is lost: resume, and give it an empty data folder again.',
+        throw new QuorateError('server-response', `${peer.name} sent an unexpected response to the init request`, {
+          hint: 'Nothing is lost. Resume the ceremony, and start the peer with an empty data folder again.',
         });
       }
       const shares = opensItself ? [] : reply.shares;

@@ -26,7 +26,7 @@ export async function uploadSnapshot(
   });
   const sent = await session.inNamespace('').upload(apiPath, { size, chunks: () => readChunks(path) }, { signal });
   if (`sha256:${sent.sha256}` === digest) return;
-  throw new QuorateError('record-invalid', 'the snapshot changed between its check and its upload', {
+  throw new QuorateError('record-invalid', 'the snapshot file changed between verification and upload', {
     hint: `Do not use the data that ${session.peer.name} holds now. Find the right file, and restore it.`,
   });
 }

@@ -16,7 +16,7 @@ import { createPkcs11Opener } from '../../hsm/cli/open-pkcs11.ts';
 /** `quorate rehearse`: a script, a wallet or database credentials, on temporary servers on this machine. */
 export const command = defineCommand({
   arguments: [
-    { name: 'SCRIPT', optional: true, description: 'a script of any kind (default: the init template of quorate)' },
+    { name: 'SCRIPT', optional: true, description: 'the ceremony script to rehearse (default: the built-in init template)' },
   ],
   options: {
     scenario: {
@@ -25,8 +25,8 @@ export const command = defineCommand({
       description:
         'what to rehearse: a ceremony (default), an MPC wallet that loses a node and restores it, or a job with a PostgreSQL credential',
     },
-    keep: { description: 'keep the cluster running, to practise on it' },
-    stop: { value: 'DIR', description: 'stop a cluster that was kept, and delete the files of its rehearsal' },
+    keep: { description: 'keep the cluster running for practice' },
+    stop: { value: 'DIR', description: "stop a cluster started with --keep, and delete the rehearsal's files" },
     interactive: { description: 'enter everything yourself, as the custodians would' },
     server: {
       value: 'SERVER',
@@ -46,11 +46,11 @@ export const command = defineCommand({
   examples: [
     {
       command: 'quorate rehearse',
-      text: 'initialise, restart, unseal, sign and verify with made-up custodians, in about half a minute',
+      text: 'initialise, restart, unseal, sign and verify with simulated custodians, in about half a minute',
     },
     {
       command: 'quorate rehearse rotate-root-key.yaml --server vault',
-      text: 'rehearse your own script on HashiCorp Vault, with made-up keys',
+      text: 'rehearse your own script on HashiCorp Vault, with test keys',
     },
     {
       command: 'quorate rehearse --interactive --keep',
@@ -66,9 +66,9 @@ export const command = defineCommand({
     },
     {
       command: 'quorate rehearse --scenario database',
-      text: 'run a job with a PostgreSQL credential, and prove that its user is gone afterwards; shows every command',
+      text: 'run a job with a PostgreSQL credential, and verify that its user is dropped afterwards; shows every command',
     },
-    { command: 'quorate rehearse --stop /tmp/quorate-x1y2', text: 'stop a cluster that was kept' },
+    { command: 'quorate rehearse --stop /tmp/quorate-x1y2', text: 'stop a cluster started with --keep' },
   ],
   async run(context, values, args) {
     const { output, signal, cwd } = context;
@@ -98,7 +98,7 @@ export const command = defineCommand({
       file === undefined ? undefined : { text: await readText(resolve(cwd, file)), file },
     );
     if (values.seal !== undefined && agenda.ceremony?.ceremony === 'migrate-seal') {
-      throw new QuorateError('usage', 'a migrate-seal script names its seals itself', { hint: 'Leave --seal out.' });
+      throw new QuorateError('usage', '--seal cannot be used with a migrate-seal script, which specifies its seals', { hint: 'Remove --seal.' });
     }
     const seal = values.seal ?? (needsAutoUnseal(agenda) ? 'transit' : 'shamir');
     const isHsm = seal !== 'shamir' && seal !== 'transit';
@@ -151,7 +151,7 @@ function assertNoCeremonyOptions(scenario: string, options: Readonly<Record<stri
   const name = Object.keys(options).find((key) => options[key] !== undefined);
   if (name === undefined) return;
   throw new QuorateError('usage', `${name} cannot be used with --scenario ${scenario}`, {
-    hint: `Leave ${name} out, or leave --scenario out to rehearse a ceremony.`,
+    hint: `Remove ${name}, or remove --scenario to rehearse a ceremony.`,
   });
 }
 
@@ -210,7 +210,7 @@ async function stop(context: Context, folder: string): Promise<void> {
   const { stopped, left } = await stopKept(folder, run, standing);
   let rest = left;
   if (rest.length > 0 && prompts.interactive) {
-    output.say(`These files in ${folder} are not from the rehearsal:`);
+    output.say(`These files in ${folder} were not created by the rehearsal:`);
     for (const line of shortened(rest)) output.say(line);
     if (await prompts.confirm('Delete them as well?')) {
       await removeFiles(folder, rest, standing);
@@ -220,7 +220,7 @@ async function stop(context: Context, folder: string): Promise<void> {
   const fate = existsSync(folder) ? 'deleted the files of the rehearsal' : 'deleted the folder';
   output.result({ stopped, left: rest }, () => [
     `${stopped.length === 0 ? 'no peer was running' : `stopped ${stopped.join(', ')}`}; ${fate}`,
-    ...(rest.length === 0 ? [] : [`kept in ${folder}, because it is not from the rehearsal:`, ...shortened(rest)]),
+    ...(rest.length === 0 ? [] : [`kept in ${folder}, because the rehearsal did not create them:`, ...shortened(rest)]),
   ]);
 }
 
@@ -259,9 +259,9 @@ function lines(rehearsal: Rehearsal, milliseconds: number): string[] {
     rehearsal;
   const ofInit =
     unsealRecord === undefined
-      ? `three peers unsealed by their seal, recovery shares for ${shares} custodians`
+      ? `three peers auto-unsealed, recovery shares for ${shares} custodians`
       : `${threshold} of ${shares} custodians unsealed three peers`;
-  const opened = initRecord === undefined ? ofInit : `your ${ceremony} script ran to its end`;
+  const opened = initRecord === undefined ? ofInit : `your ${ceremony} script completed`;
   return [
     '',
     `REHEARSAL completed in ${Math.round(milliseconds / 1000)} s: ${opened}`,
@@ -273,7 +273,7 @@ function lines(rehearsal: Rehearsal, milliseconds: number): string[] {
     `  roster     ${rehearsal.roster}`,
     `  verified   ${verified ? 'yes: chain, outputs and all signatures' : 'NO'}`,
     '',
-    `  look at it      less ${join(record, 'record.jsonl')}`,
+    `  view it         less ${join(record, 'record.jsonl')}`,
     `  check it again  quorate ceremony verify ${record} \\`,
     `                    --allowed-signers ${join(directory, 'allowed_signers')}`,
     ...(kept

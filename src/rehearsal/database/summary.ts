@@ -9,7 +9,7 @@ export function renderSummary(rehearsal: DatabaseRehearsal, elapsedMs: number): 
     servers: 'servers',
     rows: {
       user: username,
-      revocation: `${proved ? 'proved' : 'NOT proved'} by quorate db exec --prove`,
+      revocation: `${proved ? 'verified' : 'NOT verified'} by quorate db exec --prove`,
       pg_roles: userDropped ? 'the user is gone' : 'the user STILL EXISTS',
       login: `${loginRefused ? 'refused' : 'ACCEPTED'} by PostgreSQL`,
     },

@@ -64,7 +64,7 @@ interface Scenario<Result> extends ShellExtras {
 export async function runScenario<Result>(options: ScenarioOptions, scenario: Scenario<Result>): Promise<Result> {
   if (options.directory.includes(delimiter)) {
     throw new QuorateError('usage', `the rehearsal's folder goes on PATH, so its path cannot contain "${delimiter}"`, {
-      hint: 'Name another folder with --directory.',
+      hint: 'Choose another folder with --directory.',
     });
   }
   const directory = await emptyFolder(options.directory);

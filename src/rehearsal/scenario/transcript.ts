@@ -41,7 +41,7 @@ export class Transcript {
   /** @returns its standard output. @throws QuorateError `program-failed` unless the command succeeds. */
   async run(by: string, command: string): Promise<string> {
     const outcome = await this.attempt(by, command);
-    if (outcome.status !== 0) throw this.describeFailure(`a command of ${by} failed`, outcome);
+    if (outcome.status !== 0) throw this.describeFailure(`a command run by ${by} failed`, outcome);
     return outcome.stdout;
   }
 

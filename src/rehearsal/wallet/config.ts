@@ -44,7 +44,7 @@ export function renderWalletConfig(
       },
     },
   };
-  return renderYaml(config, { comment: 'A rehearsal: temporary clusters and made-up custodians on this machine.' });
+  return renderYaml(config, { comment: 'A rehearsal: temporary clusters and simulated custodians on this machine.' });
 }
 
 /** The name shows in the output and in the record that the cluster is a temporary one. */

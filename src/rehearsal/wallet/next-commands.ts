@@ -15,7 +15,7 @@ export function suggestCommands(directory: string, people: readonly MadeUpCustod
     `${buildNodeCommand('shares restore', NORTH)} --trial --backup ${backup} --share-fd 0 --share-file ${piece(second)}`;
   return [
     {
-      title: 'Show the epochs, and the losses that the wallet survives',
+      title: "Show the wallet's epochs, and which failures it can survive",
       commands: [`quorate shares status ${WALLET}`],
     },
     { title: "Verify a node's share and its backup", commands: [buildNodeCommand('shares verify', NORTH)] },

@@ -61,7 +61,7 @@ async function handOverPieces(scene: Scene): Promise<void> {
   const { directory, people, transcript } = scene;
   const invitation = await waitForInvitation(scene);
   const words = invitationWords(parseInvitation((await readText(join(directory, invitation))).trim())).join(' ');
-  transcript.note(`It waits. ${OPERATOR} sends out its invitation, and reads its words aloud.`);
+  transcript.note(`The restore waits. ${OPERATOR} sends the invitation, and reads its words aloud.`);
   const receipts = await Promise.all(
     RESTORING_CUSTODIANS.map(async (name) => {
       const person = personNamed(people, name);

@@ -95,7 +95,7 @@ export async function refreshShares(scene: Scene): Promise<void> {
 export async function backUpShares({ directory, transcript }: Scene): Promise<string> {
   transcript.beginStep('backup', `Back up each share to ${BACKUP_THRESHOLD} of its node's 3 custodians`);
   await Promise.all(NODES.map((node) => transcript.run(node.name, buildNodeCommand('shares backup', node))));
-  transcript.note('"shares put --wait" had already written them; this read them back.');
+  transcript.note('"shares put --wait" already wrote the backups; this verified them.');
   const parent = join(FOLDERS.backups, NORTH.name);
   const name = (await readdir(join(directory, parent))).find((one) => one.includes(`-epoch-${REFRESHED_EPOCH}-`));
   if (name === undefined) throw new QuorateError('bug', `${parent} has no backup of epoch ${REFRESHED_EPOCH}`);
@@ -103,7 +103,7 @@ export async function backUpShares({ directory, transcript }: Scene): Promise<st
 }
 
 export async function drillBackup({ directory, people, transcript }: Scene, backup: string): Promise<void> {
-  transcript.beginStep('drill', 'Drill: custodians prove, each alone, that they can decrypt their piece');
+  transcript.beginStep('drill', 'Drill: each custodian verifies that they can decrypt their backup piece');
   const custodians = NORTH.custodians.slice(0, BACKUP_THRESHOLD).map((name) => personNamed(people, name));
   const drill = `quorate shares drill ${backup}`;
   await Promise.all(

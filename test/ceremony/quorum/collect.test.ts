@@ -108,7 +108,7 @@ describe('shares of people in the room', () => {
     const outcome = collect(operation, ['01', others, '02']);
     expect(await outcome.collected).toMatchObject({ kind: 'complete' });
     expect(operation.sent).toEqual(['01 a-nonce-1', '02 a-nonce-1']);
-    expect(outcome.said.join()).toContain('That one was not sent');
+    expect(outcome.said.join()).toContain('this share was not sent');
   });
 
   it('stop when people leave', async () => {

@@ -63,6 +63,6 @@ describe('the shares that a ceremony issued', () => {
   it('are told apart by CHECK.txt and the report', async () => {
     const lines = await linesOf(issue(1), prove(1), issue(2), prove(2), live('new'), closed());
     expect(checkText(lines)).toMatch(/issued-1\/ is void.*\n.*issued-2\/ has the valid shares/);
-    expect(renderReport(lines).match(/void, opens nothing: issued-\d/g)).toEqual(['void, opens nothing: issued-1']);
+    expect(renderReport(lines).match(/invalid, discarded: issued-\d/g)).toEqual(['invalid, discarded: issued-1']);
   });
 });

@@ -187,7 +187,7 @@ describe('a harmed folder', () => {
     const files = ['CHECK.txt', 'record.jsonl', 'report.html', 'roster.yaml', 'shares/zoë.asc'];
     writeFileSync(join(folder, 'SHA256SUMS'), execFileSync('sha256sum', files, { cwd: folder }));
     const notes = (await verify(folder)).findings.filter(({ severity }) => severity === 'note');
-    expect(notes.map(({ message }) => message)).toEqual([expect.stringMatching(/^CHECK\.txt is not what/)]);
+    expect(notes.map(({ message }) => message)).toEqual([expect.stringMatching(/^CHECK\.txt was written by another version of quorate, or edited/)]);
   });
 
   test('a record that was changed after it was signed is not blamed on the keys', async () => {
@@ -195,7 +195,7 @@ describe('a harmed folder', () => {
     const path = join(folder, 'record.jsonl');
     writeFileSync(path, readFileSync(path, 'utf8').replace('Zoë', 'Zoe'));
     const dana = (await verify(folder)).findings.find(({ message }) => message.startsWith('Dana Example'));
-    expect(dana?.message).toContain('the key is theirs');
+    expect(dana?.message).toContain("the key is the participant's");
   });
 
   test('files that came later, and a report that was changed, are pointed out', async () => {

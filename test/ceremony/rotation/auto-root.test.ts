@@ -87,7 +87,7 @@ describe('a new root key of a cluster that unseals itself', () => {
       setting: { accepted: new Map([['rights', 'a test']]), login: loginWith(servers.login(/^sys\/rotate\/root$/)) },
     });
     const error = await ceremony.start().catch((thrown: unknown) => thrown);
-    expect(error).toMatchObject({ code: 'preflight-failed', hint: expect.stringContaining('given again') as string });
+    expect(error).toMatchObject({ code: 'preflight-failed', hint: expect.stringContaining('submit all recovery shares again') as string });
     expect(underWay(servers)).toBe(false);
     const before = await eventsOf(ceremony.folder);
     expect(before.some((one) => one.event === 'lock' && one.state === 'released')).toBe(false);
@@ -98,7 +98,7 @@ describe('a new root key of a cluster that unseals itself', () => {
     const events = await eventsOf(ceremony.folder);
     expect(events.filter((one) => one.event === 'snapshot')).toHaveLength(1);
     expect(liveBy(events)).toBe('the reply');
-    expect(ceremony.said.join('\n')).not.toContain('must be destroyed');
+    expect(ceremony.said.join('\n')).not.toContain('must also be destroyed');
   });
 
   it('never takes the shares of remote custodians for given whose receipts did not come', async () => {
@@ -108,7 +108,7 @@ describe('a new root key of a cluster that unseals itself', () => {
     let waiting: (() => Promise<null | undefined>)[] = [];
     const said: string[] = [];
     const unauthorised = (): readonly string[] =>
-      said.filter((line) => line.includes('no receipts show that a quorum'));
+      said.filter((line) => line.includes('no receipts confirm a quorum'));
     let diesBeforeInviting = false;
     const remote: RemoteCustodians = {
       key: createSessionKey(),

@@ -66,6 +66,6 @@ it('says that no drill can show the old shares dead where the threshold falls', 
   const events = await eventsOf((await ceremony.start()).folder);
   expect(events.find((one) => one.event === 'check' && one.code === 'old-shares')).toMatchObject({
     ok: true,
-    finding: expect.stringContaining('no drill can show') as string,
+    finding: expect.stringContaining('is below the old one') as string,
   });
 });

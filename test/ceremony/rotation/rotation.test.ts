@@ -135,7 +135,7 @@ describe('a rotation', () => {
     await ceremony.resume();
     const events = await expectDone(ceremony);
     expect(events.flatMap((one) => (one.event === 'check' && one.code === 'cold' ? [one.finding] : []))).toEqual([
-      'all peers were down, and the new shares alone opened what is open now',
+      'all peers were down, and the peers now unsealed were unsealed with only the new shares',
     ]);
   });
 
@@ -163,7 +163,7 @@ describe('a rotation', () => {
     const events = await expectDone(ceremony);
     expect(elsewhere).toBe(0);
     expect(events.flatMap((one) => (one.event === 'check' && one.code === 'reopened' ? [one.finding] : []))).toEqual([
-      'the new shares open peer-2',
+      'the new shares unsealed peer-2',
     ]);
   });
 
@@ -219,7 +219,7 @@ describe('a rotation', () => {
     expect(own.map(({ event }) => event)).toEqual(['snapshot', 'ceremony.resumed', 'snapshot']);
     const [first] = own.flatMap((one) => (one.event === 'snapshot' ? [one.file] : []));
     const notes = events.flatMap((one) => (one.event === 'note' ? [one.text] : []));
-    expect(notes.filter((text) => text.endsWith(`must be destroyed too: ${first ?? ''}`))).toHaveLength(1);
+    expect(notes.filter((text) => text.endsWith(`must also be destroyed: ${first ?? ''}`))).toHaveLength(1);
   });
 });
 

@@ -20,12 +20,12 @@ describe('the peers of Raft', () => {
   });
 
   it.each<[Partial<Server>, string]>([
-    [{ last_contact: '41.5s' }, 'three was last heard 41.5s ago'],
-    [{ last_contact: '10.001s' }, 'three was last heard 10.001s ago'],
-    [{ last_contact: '1m2.5s' }, 'three was last heard 1m2.5s ago'],
-    [{ last_contact: '2h0m0s' }, 'three was last heard 2h0m0s ago'],
+    [{ last_contact: '41.5s' }, 'the last contact with three was 41.5s ago'],
+    [{ last_contact: '10.001s' }, 'the last contact with three was 10.001s ago'],
+    [{ last_contact: '1m2.5s' }, 'the last contact with three was 1m2.5s ago'],
+    [{ last_contact: '2h0m0s' }, 'the last contact with three was 2h0m0s ago'],
     [{ last_index: 5119 }, 'three is 1 entry behind'],
-    [{ status: 'non-voter' }, 'three is no voter (non-voter)'],
+    [{ status: 'non-voter' }, 'three is not a voter (non-voter)'],
     [{ healthy: false }, 'three is not healthy'],
   ])('stop one where a peer is like %o', (change, fault) => {
     expect(voterFaults(raft(change), 5120, 3)).toEqual([fault]);
@@ -33,6 +33,6 @@ describe('the peers of Raft', () => {
 
   it('stop one where the loss of a peer would stop the cluster, or another peer has joined', () => {
     expect(voterFaults(raft({}, 0), 5120, 3)).toEqual(['the loss of one peer would stop the cluster']);
-    expect(voterFaults(raft({}), 5120, 5)).toEqual(['Raft knows 3 peers, quorate.yaml 5']);
+    expect(voterFaults(raft({}), 5120, 5)).toEqual(['Raft has 3 peers, but quorate.yaml lists 5']);
   });
 });

@@ -36,7 +36,7 @@ describe('findRoster', () => {
   });
 
   it('does not guess between generations that fit equally', () => {
-    expect(() => findRoster(snapshot(5, 3), { current: THIRD })).toThrow('several generations: 3, 2');
+    expect(() => findRoster(snapshot(5, 3), { current: THIRD })).toThrow('several generations of shares: 3, 2');
     expect(() => findRoster(snapshot(5, 3, '2027-01-12T10:05:00Z'), { current: THIRD })).toThrow('several');
     expect(findRoster(snapshot(5, 3), { current: THIRD, generation: 2 })?.generation).toBe(2);
   });
@@ -53,7 +53,7 @@ describe('findRoster', () => {
   });
 
   it('never assumes a roster that was in doubt when the snapshot was saved', () => {
-    expect(() => findRoster(snapshot(3, 2), { current: FIRST, doubted: FIRST })).toThrow('keys had changed');
+    expect(() => findRoster(snapshot(3, 2), { current: FIRST, doubted: FIRST })).toThrow('keys changed before the snapshot');
     expect(findRoster(snapshot(3, 2), { current: FIRST, doubted: FIRST, generation: 1 })).toEqual(FIRST);
     expect(findRoster(snapshot(5, 3), { current: THIRD, doubted: SECOND })).toEqual(THIRD);
   });
@@ -70,8 +70,8 @@ describe('findRoster', () => {
   it('refuses a roster that contradicts the snapshot', () => {
     expect(() => findRoster(snapshot(7, 6), { current: THIRD })).toThrow('no generation of the roster');
     expect(() => findRoster(snapshot(3, 2), { current: THIRD, named: SECOND })).toThrow(
-      'the roster that was named has others',
+      'the specified roster does not match',
     );
-    expect(() => findRoster(snapshot(3, 2), { current: THIRD, generation: 3 })).toThrow('no generation 3');
+    expect(() => findRoster(snapshot(3, 2), { current: THIRD, generation: 3 })).toThrow('no matching generation 3');
   });
 });

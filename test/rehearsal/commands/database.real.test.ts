@@ -96,7 +96,7 @@ it('exits with status 5 if PostgreSQL still has the user, although the server re
   const running = await start([], { psql: `case $* in *pg_roles*) (${recreate}) | "$real" -q service=dba ;; esac` });
   const { status, stdout, stderr } = await running.ended;
   expect(status, stderr).toBe(5);
-  expect(stdout).toMatch(/VERIFICATION FAILED[^]*revocation +proved[^]*STILL EXISTS[^]*ACCEPTED/);
+  expect(stdout).toMatch(/VERIFICATION FAILED[^]*revocation +verified[^]*STILL EXISTS[^]*ACCEPTED/);
   await waitUntilNoProcessIn(running.directory);
   expect(existsSync(join(running.directory, 'postgres/data'))).toBe(false);
 });

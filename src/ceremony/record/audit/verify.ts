@@ -101,9 +101,9 @@ const between = (from: number, to: number): string => `${clock(from).replace(' U
 
 function logFindings({ file, from, unread, cut }: LogSpan): Said[] {
   return [
-    ...(from === undefined ? [['unchecked', `${file} has no entry of an audit device`] as const] : []),
+    ...(from === undefined ? [['unchecked', `${file} contains no audit log entries`] as const] : []),
     ...(unread === 0 ? [] : [['unchecked', `${file}: ${counted(unread, 'line', 'lines')} cannot be read`] as const]),
-    ...(cut ? [['unchecked', `${file} is damaged, or its end is missing`] as const] : []),
+    ...(cut ? [['unchecked', `${file} is corrupt or truncated`] as const] : []),
   ];
 }
 
@@ -120,15 +120,15 @@ function spanFindings({ kind, from, to, peers, calls }: RecordedCeremony, logs: 
   const last = calls.at(-1)?.at ?? from;
   const said: Said[] = [];
   if (begin > first + CLOCK_TOLERANCE_MS) {
-    said.push(['unchecked', `the logs begin at ${clock(begin)}, and the ceremony began at ${clock(from)}`]);
+    said.push(['unchecked', `the logs begin at ${clock(begin)}, but the ceremony began at ${clock(from)}`]);
   }
   if (end < last - CLOCK_TOLERANCE_MS) {
-    said.push(['unchecked', `the logs end at ${clock(end)}, and the ceremony ended at ${clock(to)}`]);
+    said.push(['unchecked', `the logs end at ${clock(end)}, but the ceremony ended at ${clock(to)}`]);
   }
   let reached = begin;
   for (const [start = 0, stop = 0] of spans) {
     if (start > reached + CLOCK_TOLERANCE_MS && start > first && reached < last) {
-      said.push(['unchecked', `no log has the time from ${between(reached, start)}: is a file missing?`]);
+      said.push(['unchecked', `no log covers ${between(reached, start)}: check for a missing file`]);
     }
     reached = Math.max(reached, stop);
   }
@@ -137,7 +137,7 @@ function spanFindings({ kind, from, to, peers, calls }: RecordedCeremony, logs: 
     const [servers, files] = [counted(peers.size, 'server', 'servers'), counted(logs.length, 'log', 'logs')];
     said.push([
       'note',
-      `${servers} took part, and ${files} ${logs.length === 1 ? 'was' : 'were'} given: each has its own`,
+      `${servers} took part, but only ${files} ${logs.length === 1 ? 'was' : 'were'} given: each server writes a separate log`,
     ]);
   }
   return said;
@@ -150,7 +150,7 @@ function callFindings(
   isVault2: boolean,
 ): Said[] {
   if (recorded.length === 0)
-    return [['note', 'the ceremony made no call that a server logs: an unseal leaves no trace']];
+    return [['note', 'the ceremony made no request that servers log: unsealing is not audited']];
   const of = (state: string): typeof calls => calls.filter((call) => call.state === state);
   const [found, unsure, missing, silent] = ['found', 'unsure', 'missing', 'not logged'].map(of) as [
     typeof calls,
@@ -161,25 +161,25 @@ function callFindings(
   const said: Said[] = [];
   const logged = calls.length - silent.length;
   if (found.length > 0 && found.length === logged) {
-    said.push(['ok', `${found.length === 1 ? 'its one call is' : `all ${found.length} calls are`} in the logs`]);
+    said.push(['ok', `${found.length === 1 ? "the ceremony's only request is" : `all ${found.length} requests are`} in the logs`]);
   } else if (logged > 0) {
-    said.push(['note', `${found.length} of ${logged} calls are in the logs`]);
+    said.push(['note', `${found.length} of ${logged} requests are in the logs`]);
   }
-  for (const { seq, request } of missing) said.push(['error', `in no log: ${request} (line ${seq} of the record)`]);
+  for (const { seq, request } of missing) said.push(['error', `missing from the logs: ${request} (line ${seq} of the record)`]);
   if (unsure.length > 0) {
-    const why = asked === undefined ? '' : ` The server did not tell them: ${asked}.`;
+    const why = asked === undefined ? '' : ` The server did not return them: ${asked}.`;
     const cause = isVault2
       ? 'Vault 2 logs an HMAC of the reply in place of the nonce, and the record lacks that HMAC. They match by path and time only'
-      : `the record has no HMACs of the nonces.${why} A server can tell them (--cluster) while it has the audit device of then`;
+      : `the record has no HMACs of the nonces.${why} Use --cluster to get them from a server that still has the same audit device`;
     said.push([
       'unchecked',
-      `${counted(unsure.length, 'call', 'calls')} cannot be told from those of others: ${cause}`,
+      `${counted(unsure.length, 'request', 'requests')} cannot be attributed to this ceremony with certainty: ${cause}`,
     ]);
   }
   if (silent.length > 0) {
     said.push([
       'note',
-      `${counted(silent.length, 'call is', 'calls are')} of a kind that HashiCorp Vault does not log`,
+      `${counted(silent.length, 'request is', 'requests are')} of a kind that HashiCorp Vault does not log`,
     ]);
   }
   return said;
@@ -190,7 +190,7 @@ function ownedFindings(others: readonly OtherOperation[]): Said[] {
   const meanwhile = others.filter((one) => one.meanwhile);
   const ids = [...new Set(meanwhile.flatMap(({ ceremony }) => ceremony ?? []))];
   if (ids.length === 0) return [];
-  return [['note', `other ceremonies of that time explain more in the logs; verify them too: ${ids.join(', ')}`]];
+  return [['note', `other log entries belong to concurrent ceremonies; verify their records too: ${ids.join(', ')}`]];
 }
 
 function otherFinding(one: OtherOperation, alone: boolean): Said {
@@ -198,10 +198,10 @@ function otherFinding(one: OtherOperation, alone: boolean): Said {
   const address = one.address === undefined ? '' : ` from ${printable(one.address)}`;
   const result = one.completed === true ? 'completed' : 'not completed';
   const how = one.completed === undefined ? 'result not logged' : result;
-  const what = `${one.kind}, ${clock(one.from)}${who}${address}, ${counted(one.calls, 'call', 'calls')}, ${how}`;
-  if (one.meanwhile) return ['error', `no record explains this: ${what}`];
+  const what = `${one.kind}, ${clock(one.from)}${who}${address}, ${counted(one.calls, 'request', 'requests')}, ${how}`;
+  if (one.meanwhile) return ['error', `operation without a ceremony record: ${what}`];
   // Whoever has one record alone cannot know of other ceremonies.
-  return [alone ? 'note' : 'unchecked', `at another time, and in no record beside this one: ${what}`];
+  return [alone ? 'note' : 'unchecked', `operation at another time, with no record next to this one: ${what}`];
 }
 
 /** Clients choose what they are called. */

@@ -105,7 +105,7 @@ describe(`records of ceremonies and the audit log of ${SERVER}`, () => {
     }
     const { verification } = await verify(kept[2] ?? '');
     expect(wrongIn(verification)).toEqual([
-      expect.stringMatching(/^fail: no record explains this: generation of a root/),
+      expect.stringMatching(/^fail: operation without a ceremony record: generation of a root/),
     ]);
 
     const ceremonies = new RecordedCeremonies(records);
@@ -130,7 +130,7 @@ describe(`records of ceremonies and the audit log of ${SERVER}`, () => {
     const compare = async (options: Pick<AuditOptions, 'lines' | 'ask'>): Promise<readonly string[]> => {
       const { findings } = await verifyAudit({ ...options, logs: [openLog(log)], others: () => Promise.resolve([]) });
       return wrongIn({ findings: findings.map(toVerifyFindingJson) }).filter(
-        (text) => !text.startsWith('fail: no record explains'),
+        (text) => !text.startsWith('fail: operation without a ceremony record'),
       );
     };
     const ask: AuditOptions['ask'] = (text) => askAuditHashes(session, text);

@@ -58,33 +58,33 @@ describe('a record and the log of Vault 2', () => {
   it('do not agree where another operation has the same times', async () => {
     expect(await problems(rotation('n1'), [...start(1, 'n2'), ...share(2)])).toEqual(
       expect.arrayContaining([
-        expect.stringMatching(/^fail: in no log: PUT sys\/rekey\/init/),
-        expect.stringMatching(/^fail: no record explains this: .* 2 calls, result not logged$/),
+        expect.stringMatching(/^fail: missing from the logs: PUT sys\/rekey\/init/),
+        expect.stringMatching(/^fail: operation without a ceremony record: .* 2 requests, result not logged$/),
       ]),
     );
   });
 
   it('do not agree where the log has no rotation at all', async () => {
     expect(await problems(rotation('n1'), [...idle(0), ...idle(5)])).toContainEqual(
-      expect.stringMatching(/^fail: in no log: PUT sys\/rekey\/update/),
+      expect.stringMatching(/^fail: missing from the logs: PUT sys\/rekey\/update/),
     );
   });
 
   it("keep a share with the start in its own log, whatever another peer's clock says", async () => {
     const found = await problems(rotation('n1'), [...start(1, 'n1'), ...share(3)], start(2, 'n2'));
-    expect(found).toEqual([expect.stringMatching(/^fail: no record explains this: .* 1 call, not completed$/)]);
+    expect(found).toEqual([expect.stringMatching(/^fail: operation without a ceremony record: .* 1 request, not completed$/)]);
   });
 
   it('do not take a share from after the ceremony for one of its own', async () => {
     expect(await problems(rotation('n1'), [...start(1, 'n1'), ...share(2), ...share(5000)])).toEqual([
-      expect.stringMatching(/^fail: no record explains this/),
+      expect.stringMatching(/^fail: operation without a ceremony record/),
     ]);
   });
 
   it('match by time only, which is said, where an earlier quorate wrote the record', async () => {
     const found = await problems(rotation('n1', false), [...start(1, 'n1'), ...share(2)]);
     expect(found.filter((one) => !one.startsWith('note'))).toEqual([
-      expect.stringMatching(/^unchecked: 2 calls .* by path and time only/),
+      expect.stringMatching(/^unchecked: 2 requests .* by path and time only/),
     ]);
   });
 });

@@ -56,12 +56,12 @@ describe('a record and the audit logs', () => {
 
   it('do not agree when a call is missing', async () => {
     const { wrong } = await compare([around(...loggedToken(1, 'n1').slice(0, 2))]);
-    expect(wrong).toEqual([expect.stringMatching(/^fail: in no log: PUT sys\/generate-root-token\/update/)]);
+    expect(wrong).toEqual([expect.stringMatching(/^fail: missing from the logs: PUT sys\/generate-root-token\/update/)]);
   });
 
   it('do not agree when somebody else made a root token meanwhile, at the same second', async () => {
     const { wrong, audit } = await compare([around(...loggedToken(1, 'n1'), ...loggedToken(1, 'by hand'))]);
-    expect(wrong).toEqual([expect.stringMatching(/^fail: no record explains this: generation of a root token/)]);
+    expect(wrong).toEqual([expect.stringMatching(/^fail: operation without a ceremony record: generation of a root token/)]);
     expect(audit.others).toMatchObject([
       { calls: 2, completed: true, who: 'approle (ceremony)', address: '10.0.0.9', meanwhile: true },
     ]);
@@ -72,7 +72,7 @@ describe('a record and the audit logs', () => {
     expect((await compare([log])).wrong).toEqual([]);
     const beside = recordedCeremony(recordOf('theirs', 299, ...rootToken('n2')));
     const { wrong } = await compare([log], { others: () => Promise.resolve([beside]) });
-    expect(wrong).toEqual([expect.stringMatching(/^unchecked: at another time, and in no record beside this one/)]);
+    expect(wrong).toEqual([expect.stringMatching(/^unchecked: operation at another time, with no record next to this one/)]);
   });
 
   it('know a call that two devices with salts of their own have, by its id', async () => {
@@ -102,13 +102,13 @@ describe('a record and the audit logs', () => {
     const token = loggedToken(3, 'n1');
     expect((await compare([around(...token, ...loggedToken(1, 'lost').slice(0, 2))], { lines })).wrong).toEqual([]);
     const { wrong } = await compare([around(...token, ...loggedToken(1, 'lost'))], { lines });
-    expect(wrong).toEqual([expect.stringContaining('no record explains this')]);
+    expect(wrong).toEqual([expect.stringContaining('operation without a ceremony record')]);
   });
 
   it('find a seal, which has no answer', async () => {
     const [seal] = call(3, 'sys/seal');
     const { wrong } = await compare([around(...loggedToken(1, 'n1'), ...(seal === undefined ? [] : [seal]))]);
-    expect(wrong).toEqual([expect.stringContaining('no record explains this: seal')]);
+    expect(wrong).toEqual([expect.stringContaining('operation without a ceremony record: seal')]);
   });
 
   it('leave it open where a log begins too late, ends too early, has a gap, is damaged or no log', async () => {
@@ -118,14 +118,14 @@ describe('a record and the audit logs', () => {
     const early = await compare([text([...idle(-600), ...idle(-100)])]);
     expect(early.wrong.join()).toContain('the logs end at 2027-01-12 09:58:20 UTC');
     const gap = await compare([text([...idle(-900), ...idle(-300)]), text([...token.slice(2), ...idle(600)])]);
-    expect(gap.wrong.join()).toContain('is a file missing?');
+    expect(gap.wrong.join()).toContain('check for a missing file');
     const packed = gzipSync(around(...token));
-    expect((await compare([packed.subarray(0, packed.length - 20)])).wrong.join()).toContain('its end is missing');
+    expect((await compare([packed.subarray(0, packed.length - 20)])).wrong.join()).toContain('is corrupt or truncated');
     expect((await compare([`${around(...token)}{"time":"20`])).wrong).toEqual([
       expect.stringMatching(/^unchecked: .* 1 line cannot be read$/),
     ]);
     expect((await compare([around(...token), 'hello\n'])).wrong).toEqual([
-      expect.stringMatching(/^unchecked: .* has no entry of an audit device$/),
+      expect.stringMatching(/^unchecked: .* contains no audit log entries$/),
       expect.stringMatching(/^unchecked: .* 1 line cannot be read$/),
     ]);
     const broken = `${around(...token)}{"path":"sys/rotate/root/init"\n${text(idle(700))}`;
@@ -137,7 +137,7 @@ describe('a record and the audit logs', () => {
     const log = around(...loggedToken(1, 'n1'));
     const { wrong, audit } = await compare([log], { lines });
     expect(audit.calls.map(({ state }) => state)).toEqual(['unsure', 'unsure']);
-    expect(wrong).toEqual([expect.stringMatching(/^unchecked: 2 calls cannot be told from those of others/)]);
+    expect(wrong).toEqual([expect.stringMatching(/^unchecked: 2 requests cannot be attributed to this ceremony/)]);
     const asked: string[] = [];
     const ask: AuditOptions['ask'] = (nonce) => {
       asked.push(nonce);
