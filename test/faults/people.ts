@@ -54,7 +54,7 @@ export async function follow(
  */
 export async function rejoin(lab: Lab, screens: string, other: ReadonlyMap<string, string>): Promise<void> {
   const said = screens.replaceAll(/\s+/g, ' ');
-  const away = lab.cluster.peers.filter(({ name }) => said.includes(`${name} is away. Its disk is as it was`));
+  const away = lab.cluster.peers.filter(({ name }) => said.includes(`${name} is unavailable, and may need either`));
   if (away.length > 0) await bringBack(lab, lab.list(other));
 }
 

@@ -123,7 +123,7 @@ class Room {
 
   /** How often a whole set was refused. */
   #refusals(): number {
-    return this.#terminal.screen().split('the shares given do not open').length - 1;
+    return this.#terminal.screen().split(/the set of key shares was rejected|the shares do not decrypt/).length - 1;
   }
 
   /** The words above the question. */
@@ -173,7 +173,7 @@ class Room {
       if (peer.pid !== undefined || peer.name === but) continue;
       const live = this.#lab.live();
       const fresh = { ...live, shares: [...(await this.#lab.issued(last)).values()] };
-      const news = /the NEW shares are live/.test(this.#terminal.screen());
+      const news = /the NEW shares are valid/.test(this.#terminal.screen());
       await takeBack(live, index, news ? [fresh, live] : [live, fresh]);
     }
   }

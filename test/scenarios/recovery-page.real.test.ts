@@ -237,7 +237,7 @@ describe('a rotation during whose last share all servers went down', () => {
 
   it('is completed by resuming it', async () => {
     const { live, desk, resume, answers } = await crashInRotation([]);
-    expect(await answerUntilExit(desk.type(resume), answers)).toContain('the NEW shares are live');
+    expect(await answerUntilExit(desk.type(resume), answers)).toContain('the NEW shares are valid');
     await expectServing(live);
     await live.cluster.remove();
   });

@@ -48,11 +48,11 @@ export async function refusesRotation(cluster: ThrowawayCluster, init: unknown, 
   };
   expect(await start('audit')).toMatchObject({
     code: 'preflight-failed',
-    faults: [{ message: expect.stringContaining(`does not encrypt: ${why}`) as string }],
+    faults: [{ message: expect.stringContaining(`cannot encrypt: ${why}`) as string }],
   });
   expect(await start('audit', 'seal-encrypts')).toMatchObject({
     code: 'preflight-failed',
-    message: expect.stringContaining(`sends no whole snapshot, as its seal does not encrypt: ${why}`) as string,
+    message: expect.stringContaining(`sent an incomplete snapshot, because its seal cannot encrypt: ${why}`) as string,
   });
   expect(await underWay(live)).toEqual([]);
 }

@@ -156,7 +156,7 @@ describe('quorate restart, with auto-unseal', () => {
     });
     const stopped = await desk.run('restart', '--restart-command', command);
     expect([errorCode(stopped), restarted.length]).toEqual(['not-ready', 1]);
-    expect(unwrap(stopped.stderr)).toContain('does not encrypt');
+    expect(unwrap(stopped.stderr)).toContain('cannot encrypt');
 
     await keys.allow(key, 'encrypt', 'decrypt');
     const resumed = await desk.resume();

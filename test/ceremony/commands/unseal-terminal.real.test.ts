@@ -63,7 +63,7 @@ describe('quorate unseal at a terminal', () => {
     await terminal.waitFor("Bo Example's share, not Alice Example's. Not sent.");
     expect(await standings(shared())).toEqual([SEALED]);
     await give(terminal, 1, 0, mistyped(share(0)));
-    await terminal.waitFor(/fingerprint is in no\s+generation/);
+    await terminal.waitFor(/fingerprint\s+is\s+not\s+in\s+the\s+roster/);
     await give(terminal, 1, 0, share(0));
     await terminal.waitFor(/accepted from Alice Example \(share [0-9a-f]{2}, generation 1\)/);
     // Too early: nobody has asked yet. It is neither shown nor taken.
@@ -202,11 +202,11 @@ describe('quorate unseal at a terminal', () => {
     });
     const terminal = open('unseal');
     await give(terminal, 1, 0, share(0));
-    await terminal.waitFor(/the\s+roster\s+is\s+old[^]*--unlisted-share/);
+    await terminal.waitFor(/this\s+roster\s+is\s+out\s+of\s+date[^]*--unlisted-share/);
     for (const [index, text] of dead.slice(0, 3).entries()) await give(terminal, index + 1, 0, text);
-    await terminal.waitFor(/match\s+the\s+roster,\s+and\s+do\s+not\s+open\s+peer-1/);
+    await terminal.waitFor(/match\s+the\s+roster,\s+but\s+peer-1\s+rejected/);
     await give(terminal, 1, 0, dead[0] ?? '');
-    await terminal.waitFor(/was\s+refused\s+before/);
+    await terminal.waitFor(/server\s+already\s+rejected/);
     expect(await standings(shared())).toEqual([SEALED]);
     for (const [index, text] of shares.slice(0, 3).entries()) {
       await give(terminal, index + 1, 0, text);

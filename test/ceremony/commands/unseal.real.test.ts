@@ -222,7 +222,7 @@ describe('without a roster', () => {
     await secretFile('c', share(2));
     const wrong = await unseal('--share-file', 'a', '--share-file', 'b', '--share-file', 'c');
     expect([wrong.status, errorCode(wrong)]).toEqual([5, 'shares-wrong']);
-    expect(wrong.stderr.match(/do not open/g)).toHaveLength(1);
+    expect(wrong.stderr.match(/set of key shares was rejected/g)).toHaveLength(1);
     expect(await standings(shared())).toEqual([SEALED]);
 
     await secretFile('b', share(1));

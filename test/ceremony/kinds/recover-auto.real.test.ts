@@ -110,7 +110,7 @@ describe('recover of a cluster that opens itself', () => {
     );
     expect(error).toMatchObject({
       code: 'outcome-unknown',
-      hint: expect.stringContaining('The cluster works on') as string,
+      hint: expect.stringContaining('The cluster still works') as string,
     });
     await writeValue(live, 'after');
     await recovers(rotation);

@@ -124,12 +124,12 @@ it('creates a login without any token, with the setting that the error names', a
   expect(record.lines.filter((one) => one.event === 'audit.hashes' && one.missing !== undefined)).toEqual([]);
   const logs = cluster.peers.flatMap(({ auditFile }) => ['--audit', auditFile]);
   const verified = await quorateHere(['ceremony', 'verify', record.folder, ...logs], { cwd: folder });
-  expect(verified.stdout).toMatch(/ok +audit log +all \d+ calls are in the logs/);
+  expect(verified.stdout).toMatch(/ok +audit log +all \d+ requests are in the logs/);
   const notes = (await notesOf(record.folder)).join('\n');
   expect(notes).toContain('Not checked without authentication');
   expect(notes).toContain('without the ceremony lock');
-  expect(notes).not.toContain('void attempt');
-  expect(notes.includes('Once a login works, remove')).toBe(SERVER !== 'vault-1.21');
+  expect(notes).not.toContain('abandoned root token generation');
+  expect(notes.includes('Once an auth method works, remove')).toBe(SERVER !== 'vault-1.21');
 
   const login = await callPeer(cluster, await leader(live), 'POST', 'auth/approle/login', {
     body: { role_id: 'erin' },

@@ -77,7 +77,7 @@ describe('a root-token ceremony', () => {
     await expectDone(ceremony.folder);
     expect(await countOf(ceremony.folder)).toMatchObject({ ok: true, facts: { before: 1, left: 1 } });
     const events = await eventsOf(ceremony.folder ?? '');
-    const restarts = events.filter((one) => one.event === 'exception' && one.decision.includes('started over'));
+    const restarts = events.filter((one) => one.event === 'exception' && one.decision.includes('restarted with a new nonce'));
     expect(restarts).toHaveLength(2);
   });
 
@@ -88,7 +88,7 @@ describe('a root-token ceremony', () => {
       people: { acceptException: (question) => Promise.resolve(asked.push(question) > 1) },
     });
     expect(await codeOf(ceremony.start())).toBe('ceremony-locked');
-    expect(asked.at(-1)).toContain('not of this ceremony');
+    expect(asked.at(-1)).toContain('this ceremony did not start');
     expect(generation()).toMatchObject({ nonce: 'theirs', given: [] });
     await ceremony.resume(quorum);
     await expectDone(ceremony.folder);
@@ -103,7 +103,7 @@ describe('a root-token ceremony', () => {
     const ceremony = await prepare({ givers: [share(0), steppingDown()], people: { acceptException: yes } });
     expect(await codeOf(ceremony.start())).toBe('ceremony-interrupted');
     const notes = await notesOf(ceremony.folder);
-    expect(notes.some((text) => text.includes('stopped leading with a void attempt'))).toBe(true);
+    expect(notes.some((text) => text.includes('stepped down with an abandoned root token generation'))).toBe(true);
     servers.lead(0);
     expect(generation()).toBeDefined();
     await ceremony.resume(quorum);
@@ -124,7 +124,7 @@ describe('a root-token ceremony', () => {
     await expectDone(ceremony.folder);
     const notes = await notesOf(ceremony.folder);
     expect(notes.some((text) => text.startsWith("cancelled this ceremony's own attempt"))).toBe(true);
-    expect(notes.some((text) => text.includes('stopped leading with a void attempt'))).toBe(false);
+    expect(notes.some((text) => text.includes('stepped down with an abandoned root token generation'))).toBe(false);
   });
 
   it('cancels the attempt when nobody gives another share, and is resumed', async () => {
@@ -152,7 +152,7 @@ describe('a root-token ceremony', () => {
     await expectDone(next.folder);
   });
 
-  it.each(['a root token is alive', '"share.accepted"'])(
+  it.each(['generated a root token with accessor', '"share.accepted"'])(
     'leaves nothing when it is interrupted after %s',
     async (moment) => {
       const controller = new AbortController();
@@ -212,7 +212,7 @@ describe('a root-token ceremony', () => {
       people: { act, acceptException: yes },
     });
     const cancelled = async (): Promise<boolean> =>
-      (await notesOf(ceremony.folder)).some((text) => text.startsWith('cancelled after asking'));
+      (await notesOf(ceremony.folder)).some((text) => text.startsWith('cancelled an attempt started outside'));
     expect(await codeOf(ceremony.start())).toBe('server-error');
     expect(generation()).toBeDefined();
     expect(await cancelled()).toBe(false);

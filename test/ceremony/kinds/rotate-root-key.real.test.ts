@@ -116,7 +116,7 @@ describe('rotate-root-key on three peers', () => {
     const say = (line: string): void => {
       said.push(line);
       // Somebody makes room when quorate has met the full disk once more.
-      if (line.includes('Looking again')) disk.free();
+      if (line.includes('Checking again')) disk.free();
     };
     const ceremony = await prepare({ peers, people: { say } });
     await ceremony.start();

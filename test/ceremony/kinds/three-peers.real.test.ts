@@ -136,15 +136,15 @@ describe('a drill on three peers', () => {
     const { folder } = await told.start();
     expect(asked).toHaveLength(3);
     for (const [index, what] of [
-      [one, 'rotation of the root key (nonce'],
-      [other, 'wait for their verification (nonce'],
-      [leading, 'generation of a root token (nonce'],
+      [one, 'root key rotation in progress (nonce'],
+      [other, '(awaiting verification) in progress (nonce'],
+      [leading, 'root token generation in progress (nonce'],
     ] as const)
       expect(asked.some((line) => line.startsWith(names[index] ?? '-') && line.includes(what))).toBe(true);
     expect(await underWay(live)).toEqual([]);
     expect(at(await attemptOf(live), 'started')).toBe(false);
     const kept = (await eventsOf(folder)).filter((event) => event.event === 'exception');
-    expect(kept.map(({ decision }) => decision)).toEqual(Array(3).fill('cancelled after asking'));
+    expect(kept.map(({ decision }) => decision)).toEqual(Array(3).fill('cancelled after confirmation'));
   });
 });
 
@@ -165,7 +165,7 @@ describe('a root token on three peers', () => {
     expect(events.filter(({ event }) => event === 'token.revoked')).toHaveLength(1);
     expect(ceremony.said.join('\n')).toContain('+ policy: path "app/*"');
     const notes = await notesOf(ceremony.folder);
-    const told = notes.find((text) => text.startsWith(`${name} stopped leading with a void attempt`));
+    const told = notes.find((text) => text.startsWith(`${name} stepped down with an abandoned root token generation`));
     expect(told).toBeDefined();
 
     await leadAgain(live, first);
@@ -180,7 +180,7 @@ describe('a root token on three peers', () => {
     await next.start();
     await expectDone(live, next);
     expect(asked).toHaveLength(1);
-    expect(asked[0]).toContain(`${name} holds the generation of a root token (nonce ${nonce}, progress 1)`);
+    expect(asked[0]).toContain(`${name} has a root token generation in progress (nonce ${nonce}, progress 1)`);
   });
 });
 

@@ -132,7 +132,7 @@ describe('a namespace with a seal of its own', () => {
     step = await invitationTo(apart, 'retire', seen);
     await both(() => []);
     expect((await desk.exit).code, desk.screen()).toBe(0);
-    expect(desk.screen().replaceAll(/\s+/g, ' ')).toContain("cluster's own root key must be rotated now");
+    expect(desk.screen().replaceAll(/\s+/g, ' ')).toContain("rotate the cluster's root key now");
     expectNothingOf(desk, ...team.shares);
     expect(await sealedOn(team)).toEqual([false]);
     const { lines } = await lastRecord(apart.desk);

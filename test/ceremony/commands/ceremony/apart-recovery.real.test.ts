@@ -148,7 +148,7 @@ describe('a rotation of the recovery key', () => {
     expect(lost.status, lost.stderr).toBe(0);
     await give(first, [alice]);
     const verify = await invitationTo(apart, 'verify', seen);
-    await desk.waitFor(/one\s+never\s+arrived\.\s+All\s+must\s+be\s+given\s+again\./);
+    await desk.waitFor(/share\s+never\s+arrived\.\s+Submit\s+all\s+shares\s+again\./);
     await give(verify, [alice]);
     await taken(desk, alice);
     await dies(desk);

@@ -43,7 +43,7 @@ describe('ceremony verify', () => {
     writeFileSync(path, readFileSync(path, 'utf8').replace('said', 'sang'));
     const { context, lines } = capture(base);
     expect(await run(verify, context, { 'allowed-signers': 'allowed_signers' }, ['changed'])).toBe(5);
-    expect(lines.join('\n')).toContain('line 6: prev is not the SHA-256 of the line before');
+    expect(lines.join('\n')).toContain('line 6: prev is not the SHA-256 of the previous line');
   });
 
   test('wants a record and roles that exist', async () => {

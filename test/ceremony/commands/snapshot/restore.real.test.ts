@@ -75,7 +75,7 @@ describe('quorate snapshot restore, onto new servers', () => {
 
     const refused = await desk.run('snapshot', 'restore', file, ...options);
     expect(errorCode(refused)).toBe('preflight-failed');
-    expect(unwrap(refused.stderr)).toContain(`still answers at 127.0.0.1:${old.cluster.peers[0]?.clusterPort}`);
+    expect(unwrap(refused.stderr)).toContain(`is still running at 127.0.0.1:${old.cluster.peers[0]?.clusterPort}`);
     await old.cluster.stop();
     await writeFile(join(desk.folder, 'cut.snap'), (await readFile(file)).subarray(0, -1));
     expect(errorCode(await desk.run('snapshot', 'restore', 'cut.snap', ...options))).toBe('snapshot-invalid');
