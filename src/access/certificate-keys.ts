@@ -68,14 +68,14 @@ export async function openCertificates(session: ClusterSession, at: RoleAt): Pro
     list: async () => (await readAll(place)).map(({ key }) => key),
     async issue(ask, { wrap, once }) {
       if (wrap !== undefined || once !== undefined) {
-        throw new QuorateError('usage', `--${wrap === undefined ? 'idempotency-key' : 'wrap'} is for secret ids only`, {
-          hint: `The keys of ${at.role} are client certificates: their private keys are never on the server.`,
+        throw new QuorateError('usage', `--${wrap === undefined ? 'idempotency-key' : 'wrap'} applies only to AppRole secret IDs`, {
+          hint: `Role ${at.role} uses client certificates, whose private keys are never stored on the server.`,
         });
       }
       const request = await ask();
       if (request.networks.length > 0) {
-        throw new QuorateError('usage', '--network is for secret ids only', {
-          hint: `The keys of ${at.role} are client certificates, which work from all networks of the role.`,
+        throw new QuorateError('usage', '--network applies only to AppRole secret IDs', {
+          hint: `Role ${at.role} uses client certificates, which are valid from all of the role's networks.`,
         });
       }
       return { ...(await issue(place, request)), ...FIRST };
@@ -87,7 +87,7 @@ export async function openCertificates(session: ClusterSession, at: RoleAt): Pro
       const mount = at.mount === 'cert' ? '' : `mount=${at.mount},`;
       return `cert,${mount}role=${at.role},certificate=${file},key=${file}`;
     },
-    limit: () => 'the role allows no more. To change that: certificate-ttl in the setup file',
+    limit: () => "that is the role's maximum. To raise it, set certificate-ttl in the setup file",
   };
 }
 
@@ -168,7 +168,7 @@ async function issue(place: Place, { holder, ttl, replaces }: KeyRequest): Promi
       if (reply.status === 200) {
         const { certificate: pem, serial_number: serial } = payloadOf(reply);
         const made = await read(place, String(serial));
-        if (made === undefined) throw new QuorateError('server-response', `${path} made a key that is not there`);
+        if (made === undefined) throw new QuorateError('server-response', `cannot read back the certificate that ${path} issued`);
         return { ...made.key, secret: await together(String(pem), keys.privateKey) };
       }
       failure = refusal('the server', `POST ${path}`, reply, HINT);
@@ -176,8 +176,8 @@ async function issue(place: Place, { holder, ttl, replaces }: KeyRequest): Promi
       if (reply.status < 500) throw failure;
     } catch (error) {
       if (!isUnanswered(error)) throw error;
-      failure = new QuorateError('outcome-unknown', `no answer came to POST ${path}, several times`, {
-        hint: 'There is no new key. Is a proxy in between that ends connections?',
+      failure = new QuorateError('outcome-unknown', `no response to POST ${path} after several attempts`, {
+        hint: 'No key was issued. Check whether a proxy is closing connections.',
       });
     }
     const own = Buffer.from(await webcrypto.subtle.exportKey('spki', keys.publicKey));
@@ -185,10 +185,10 @@ async function issue(place: Place, { holder, ttl, replaces }: KeyRequest): Promi
       if (own.equals(certificate.publicKey.export({ type: 'spki', format: 'der' }))) await end(place, key.accessor);
     }
   }
-  throw failure ?? new QuorateError('bug', 'a certificate was never asked for');
+  throw failure ?? new QuorateError('bug', 'no certificate request was sent');
 }
 
-const HINT = 'Does the role exist, and may this login issue its keys? quorate access setup makes both.';
+const HINT = 'Check that the role exists and that your token may issue its keys; quorate access setup creates the role and the policy.';
 
 /** One file, which curl, bao and quorate take as certificate and as key. */
 async function together(certificate: string, privateKey: webcrypto.CryptoKey): Promise<Secret> {
@@ -226,8 +226,8 @@ async function end(place: Place, accessor: string): Promise<boolean> {
   const signed = await session.write(`${engine}/issuer/default/sign-revocation-list`, list, options);
   await session.write(path, { crl: (signed as Members | null)?.['crl'] }, options);
   if (!(await isRefused())) {
-    throw new QuorateError('lease-unrevoked', `the key ${accessor} was revoked, and the login still takes it`, {
-      hint: 'Run it again. Until then, whoever has it can log in from the networks of the role.',
+    throw new QuorateError('lease-unrevoked', `certificate ${accessor} was revoked, but the cert auth method still accepts it`, {
+      hint: "Run the command again. Until then, the certificate can still log in from the role's networks.",
     });
   }
   for (const told of telling) if (told.status === 'rejected') throw told.reason;

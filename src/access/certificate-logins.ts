@@ -37,15 +37,15 @@ export async function findCertificateLogins(
     if (found !== undefined) {
       changes.push(...(await findChanges(session, found, signal)));
     } else if (!setup.certificates.some(({ mount }) => mount === authority)) {
-      throw new QuorateError('preflight-failed', `${authority} has no authority that could issue the keys of ${name}`, {
-        hint: 'Describe the engine under certificates in the file, or name one that is there.',
+      throw new QuorateError('preflight-failed', `the PKI engine ${authority} has no CA to issue certificates for role ${name}`, {
+        hint: 'Add the engine under certificates in the setup file, or name an existing engine.',
       });
     } else if (ready) {
-      const planned = certificateResources(setup, role, `that of ${authority}`, flavour);
+      const planned = certificateResources(setup, role, `the CA certificate of ${authority}`, flavour);
       const later = await findChanges(session, planned, signal);
       changes.push(...later.map((change) => ({ ...change, make: makerOf(session, change, resources) })));
     } else {
-      waiting.push(`${name} needs the authority of ${authority}: run this again once that is there`);
+      waiting.push(`role ${name} needs the CA of ${authority}: run this command again once the CA exists`);
     }
   }
   return { changes, waiting };
@@ -66,7 +66,7 @@ const makerOf =
   ): NonNullable<Change['make']> =>
   async (signal) => {
     const resource = (await resources())?.find((one) => one.path === path);
-    if (resource === undefined) throw new QuorateError('server-response', `${path} has no authority to believe`);
+    if (resource === undefined) throw new QuorateError('server-response', `no CA certificate found for ${path} to trust`);
     const change = await findChange(session, resource, signal);
     await applyChanges(session, [change], { signal, onDone: () => undefined });
   };

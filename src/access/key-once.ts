@@ -14,7 +14,7 @@ import {
   type RoleAt,
 } from './keys.ts';
 
-const HINT = 'Idempotency keys need the mounts and policies of quorate access setup.';
+const HINT = 'Run quorate access setup to create the mounts and policies that idempotency keys need.';
 
 /** What is stored, encrypted: first what is asked for, then the key. Earlier versions chose the secret first. */
 const claimed = v.object({
@@ -109,4 +109,4 @@ export async function issueKeyOnce(
 }
 
 const notASecretId = (): QuorateError =>
-  new QuorateError('server-response', 'the entry of this idempotency key is not a secret ID');
+  new QuorateError('server-response', 'the entry stored for this idempotency key is not a secret ID');

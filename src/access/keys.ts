@@ -55,7 +55,7 @@ export interface IssuedKey extends AccessKey {
 type Call = Pick<ClusterSession, 'request'>;
 
 const pathOf = ({ mount, role }: RoleAt): string => `auth/${mount}/role/${role}`;
-const HINT = 'Does the role exist, and may this login issue its keys? quorate access setup makes both.';
+const HINT = 'Check that the role exists and that your token may issue its keys; quorate access setup creates the role and the policy.';
 
 const refused = (path: string, reply: Reply): QuorateError => refusal('the server', `POST ${path}`, reply, HINT);
 
@@ -189,7 +189,7 @@ export async function issueKey(
       if (reply.status === 200) {
         const { accessor, secret } = madeOf(path, reply, wrap !== undefined);
         const key = await findKey(session, at, accessor);
-        if (key === undefined) throw new QuorateError('server-response', `${path} made a key that is not there`);
+        if (key === undefined) throw new QuorateError('server-response', `cannot read back the key that ${path} issued`);
         // A request that was given up may have been served late.
         await endLost(session, at, ids, id);
         return { ...key, secret: Secret.fromText(secret) };
@@ -199,15 +199,15 @@ export async function issueKey(
       if (reply.status < 500) throw failure;
     } catch (error) {
       if (!isUnanswered(error)) throw error;
-      failure = new QuorateError('outcome-unknown', `no answer came to POST ${path}, several times`, {
-        hint: 'There is no new key. Is a proxy in between that ends connections?',
+      failure = new QuorateError('outcome-unknown', `no response to POST ${path} after several attempts`, {
+        hint: 'No key was issued. Check whether a proxy is closing connections.',
       });
     } finally {
       chosen?.wipe();
     }
     await endLost(session, at, ids);
   }
-  throw failure ?? new QuorateError('bug', 'a key was never asked for');
+  throw failure ?? new QuorateError('bug', 'no key request was sent');
 }
 
 function madeOf(path: string, reply: Reply, wrapped: boolean): { readonly accessor: string; readonly secret: string } {
@@ -215,7 +215,7 @@ function madeOf(path: string, reply: Reply, wrapped: boolean): { readonly access
   const { secret_id: plain, secret_id_accessor: outside } = payloadOf(reply);
   const [secret, accessor] = wrapped ? [token, inside] : [plain, outside];
   if (typeof secret === 'string' && typeof accessor === 'string') return { accessor, secret };
-  throw new QuorateError('server-response', `${path} answered without a ${wrapped ? 'wrapping' : 'key'}`);
+  throw new QuorateError('server-response', `the response from ${path} contains no ${wrapped ? 'wrapping token' : 'secret ID'}`);
 }
 
 /**
@@ -229,8 +229,8 @@ async function endLost(session: ClusterSession, at: RoleAt, ids: ReadonlySet<str
     await endKeys(session, at, ({ id }) => id !== undefined && lost.includes(id));
   } catch (error) {
     if (!isQuorateError(error)) throw error;
-    throw new QuorateError('outcome-unknown', `no answer came to the request for a key of ${at.role}`, {
-      hint: `If the server made a key, quorate access key list shows it with the id ${[...ids].join(' or ')}: revoke it, and try again.`,
+    throw new QuorateError('outcome-unknown', `no response to the key request for role ${at.role}`, {
+      hint: `Run quorate access key list. If it shows a key with the id ${[...ids].join(' or ')}, revoke that key. Then try again.`,
     });
   }
 }
@@ -254,8 +254,8 @@ export async function endKey(session: Call, at: RoleAt, accessor: string): Promi
   const reply = await session.request('POST', path, { secret_id_accessor: accessor }, { repeatable: true });
   if ((await findKey(session, at, accessor)) === undefined) return true;
   if (reply.status >= 300) throw refused(path, reply);
-  throw new QuorateError('lease-unrevoked', `the key ${accessor} was revoked, and the server still knows it`, {
-    hint: 'Run it again. Until the key is gone, whoever has it can log in from its networks.',
+  throw new QuorateError('lease-unrevoked', `key ${accessor} was revoked but still exists on the server`, {
+    hint: 'Run the command again. Until then, the key can still log in from its allowed networks.',
   });
 }
 

@@ -32,7 +32,7 @@ export async function findMissedPaths(
     missedPaths(Object.keys(allow), [...stores, ...made]).map((missed) => ({
       ...missed,
       role: name,
-      text: `${missed.path}, which is no path of that KV store: its values are at ${missed.values}`,
+      text: `${missed.path}, which is not a KV version 2 API path: the secrets are at ${missed.values}`,
     })),
   );
 }

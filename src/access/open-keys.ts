@@ -39,7 +39,7 @@ export async function openAllKeys(
   }
   const certificates = session.list(`auth/${cert}/certs`).catch((error: unknown) => {
     if (!isQuorateError(error, 'denied')) throw error;
-    warn(`keys that are client certificates were not looked at: ${error.message}`);
+    warn(`skipped client certificate keys: ${error.message}`);
     return [];
   });
   for (const role of await certificates) {
@@ -67,6 +67,6 @@ export async function openSecretIds(session: ClusterSession, at: RoleAt): Promis
       return `approle,${mount}role-id=${role.roleId ?? ''},${wrapped ? 'wrapped-secret-id-file' : 'secret-id-file'}=${file}`;
     },
     limit: (wanted) =>
-      `auth/${at.mount} allows no more. To change that: ${serverCli()} auth tune -max-lease-ttl=${wanted}s ${at.mount}/`,
+      `that is the maximum TTL of auth/${at.mount}. To raise it: ${serverCli()} auth tune -max-lease-ttl=${wanted}s ${at.mount}/`,
   };
 }

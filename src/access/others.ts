@@ -27,25 +27,25 @@ export async function refuseOthersLogins(
     const { path } = resource;
     if (state !== 'changed') continue;
     if (/^auth\/[^/]+\/config$/.test(path)) {
-      throw new QuorateError('preflight-failed', `${path} believes another issuer, for all logins there`, {
-        hint: 'Choose another mount in the file. If nobody else uses this one, add --take-over.',
+      throw new QuorateError('preflight-failed', `${path} trusts a different issuer, and applies to all roles of that mount`, {
+        hint: 'Use another mount in the setup file, or add --take-over if nothing else uses this mount.',
       });
     }
     const engine = await othersEngine(session, setup, path, signal);
     if (engine !== undefined) {
       throw new QuorateError(
         'preflight-failed',
-        `${path} is there already, and this file did not make the engine ${engine}`,
+        `${path} already exists, and the engine ${engine} was not created from this setup file`,
         {
-          hint: 'Choose another name or mount in the file. To change it as shown above, for whoever uses it now too, add --take-over.',
+          hint: 'Use another name or mount in the setup file, or add --take-over to apply the changes above for its current users too.',
         },
       );
     }
     if (!logins.has(path)) continue;
     const live = (await session.read(path, { signal })) as Members | null;
     if (live === null || policiesOf(live).some((one) => one.startsWith(own))) continue;
-    throw new QuorateError('preflight-failed', `${path} is there already, and was not made by this file`, {
-      hint: 'Choose another name or mount in the file. To change it as shown above, for whoever uses it now too, add --take-over.',
+    throw new QuorateError('preflight-failed', `${path} already exists and was not created from this setup file`, {
+      hint: 'Use another name or mount in the setup file, or add --take-over to apply the changes above for its current users too.',
     });
   }
 }

@@ -12,7 +12,7 @@ const path = v.pipe(
   v.string(),
   v.regex(
     /^(?!\*)[A-Za-z0-9_+{][A-Za-z0-9_.@:+*/{} -]*$/,
-    'a path such as kv/data/app/*, without a slash at its start',
+    'a path such as kv/data/app/*, without a leading slash',
   ),
 );
 const capabilities = v.pipe(
@@ -27,7 +27,7 @@ const capabilities = v.pipe(
 const network = v.array(
   v.pipe(
     cidr,
-    v.check((one) => !one.endsWith('/0'), 'that is every address: name the networks that use it'),
+    v.check((one) => !one.endsWith('/0'), 'this network matches every address: list only the networks that use the role'),
   ),
 );
 
@@ -36,7 +36,7 @@ const role = loginSchema(
     name,
     'allow': v.pipe(
       v.record(path, capabilities),
-      v.check((paths) => Object.keys(paths).length > 0, 'say what the role may do, by path'),
+      v.check((paths) => Object.keys(paths).length > 0, 'list at least one path with its capabilities'),
     ),
     'ttl': v.optional(seconds, '15m'),
     /** In place of the file's. */
@@ -56,7 +56,7 @@ export const accessSchema = v.pipe(
     'roles': v.pipe(
       v.optional(v.array(role), []),
       v.check((roles) => unique(roles.map((one) => one.name)), 'two roles have the same name'),
-      v.check((roles) => agreeOnMounts(roles), 'two roles at one mount differ in method or issuer'),
+      v.check((roles) => agreeOnMounts(roles), 'two roles on the same mount have different auth methods or issuers'),
     ),
     /** Writes there must say which version they replace. */
     'check-and-set': v.optional(
@@ -69,7 +69,7 @@ export const accessSchema = v.pipe(
   }),
   v.check(
     (setup) => setup.roles.length + engineMounts(setup).length > 0,
-    'say what to set up: roles, certificates, ssh or encryption-keys',
+    'define at least one of roles, certificates, ssh or encryption-keys',
   ),
   v.check(
     (setup) => unique([...engineMounts(setup), ...new Set(setup['check-and-set'].stores)]),
@@ -77,7 +77,7 @@ export const accessSchema = v.pipe(
   ),
   v.check(
     ({ roles, network: all }) => roles.every((one) => one.method === 'jwt' || (one.network ?? all).length > 0),
-    'name the network that each role is used from: one whose key leaks is then of no use elsewhere',
+    'set network for every approle and cert role, so that a leaked key cannot be used elsewhere',
   ),
 );
 export type AccessSetup = v.InferOutput<typeof accessSchema>;

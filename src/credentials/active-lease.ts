@@ -89,10 +89,10 @@ export class ActiveLease<T extends { readonly lease: Lease }> implements Lifetim
     const loginExpiry = this.#login.expiresAt;
     const [expiresAt, reason] =
       obstacle === undefined || loginExpiry < lease.expires + ROUNDING_MS
-        ? [loginExpiry, 'the login expires then and cannot be renewed']
+        ? [loginExpiry, 'the auth token expires then and cannot be renewed']
         : [lease.expires, obstacle];
     if (expiresAt === Infinity) return;
-    this.#context.warn(`the credential ends in ${showDuration((expiresAt - Date.now()) / 1000)}: ${reason}`);
+    this.#context.warn(`the credential expires in ${showDuration((expiresAt - Date.now()) / 1000)}: ${reason}`);
   }
 
   /** Completes the credential that `describe` returns, and revokes the lease if that fails. */

@@ -73,7 +73,7 @@ async function requestChild(
   if (isForbidden(reply)) return 'forbidden';
   if (reply.status !== 200) throw refusal('the server', `POST ${path}`, reply);
   const { client_token: text, lease_duration: seconds = 0, accessor } = partOf(reply, 'auth');
-  if (typeof text !== 'string') throw new QuorateError('server-response', `${path} answered without a token`);
+  if (typeof text !== 'string') throw new QuorateError('server-response', `the response from ${path} contains no token`);
   const child = openChildToken(parent, Secret.fromText(text), Number(seconds) * 1000, String(accessor));
   try {
     if (!isTokenSubstituted(await requestSelf(child.session, options), String(accessor))) return child;
@@ -173,8 +173,8 @@ export async function selectLeaseToken(request: SelectRequest, options: CallOpti
   const { may, uses, isBatch, isRoot, finalExpiry } = await inspectToken(login.session, options);
   // A renewal would be refused, or would consume one of the token's uses.
   if (finalExpiry !== undefined) login.renewer.stop(finalExpiry);
-  let renewalObstacle = may('sys/leases/renew') ? undefined : 'the login may not renew it (sys/leases/renew)';
-  if (uses > 0) renewalObstacle = "the login's token has a limited number of uses (token_num_uses)";
+  let renewalObstacle = may('sys/leases/renew') ? undefined : 'the token may not renew leases (sys/leases/renew)';
+  if (uses > 0) renewalObstacle = 'the token has a limited number of uses (token_num_uses)';
 
   if (child === 'forbidden' && uses === 0 && !isBatch && !isRoot && may('auth/token/create')) {
     const renewable = may('auth/token/renew-self');
@@ -243,12 +243,12 @@ async function inspectToken(session: TokenSession, options: CallOptions): Promis
 
 function boundElsewhere(): QuorateError {
   return new QuorateError('denied', 'the login succeeded, but its token is not accepted from this address', {
-    hint: 'token_bound_cidrs of its role allows only other networks: run the command there, or have this network added.',
+    hint: "The role's token_bound_cidrs excludes this address. Run the command from an allowed network, or add this network to the role.",
   });
 }
 
 function tooFewUses(uses: number): QuorateError {
-  return new QuorateError('denied', `the token of this login can only be used ${uses} more times`, {
-    hint: `quorate needs ${MIN_TOKEN_USES} uses. Set token_num_uses of the login's role to 0 (no limit), or higher.`,
+  return new QuorateError('denied', `the token has only ${uses} uses left`, {
+    hint: `quorate needs ${MIN_TOKEN_USES} uses. Raise token_num_uses on the auth role, or set it to 0 (no limit).`,
   });
 }

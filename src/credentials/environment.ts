@@ -21,7 +21,7 @@ export function buildEnvironment(
     for (const [name, value] of credential.variables) {
       if (added.has(name) && added.get(name) !== value) {
         throw new QuorateError('usage', `${credential.name} and another credential would both set ${name}`, {
-          hint: 'Give one of them other variables, for example with prefix=. See quorate help exec.',
+          hint: 'Rename the variables of one credential, for example with prefix=. See quorate help exec.',
         });
       }
       added.set(name, value);

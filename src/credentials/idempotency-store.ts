@@ -43,7 +43,7 @@ export interface StoredEntry {
   readonly entry: Entry | undefined;
 }
 
-const HINT = 'Idempotency keys need the mounts and policies of quorate db setup, with idempotency: true.';
+const HINT = 'Run quorate db setup with idempotency: true to create the mounts and policies that idempotency keys need.';
 
 /** The entry of one key of one identity: a login reads and writes those of its own entity, and no other. */
 export class IdempotencyStore {
@@ -70,8 +70,8 @@ export class IdempotencyStore {
     if (reply.status !== 200) throw refusal('the server', `GET ${path}`, reply);
     const entity = payloadOf(reply)['entity_id'];
     if (typeof entity !== 'string' || entity === '') {
-      throw new QuorateError('usage', 'this login has no identity, which an idempotency key needs', {
-        hint: 'Log in with AppRole, JWT or the like. Root tokens and manually created tokens have none.',
+      throw new QuorateError('usage', 'idempotency keys need a token with an identity entity, and this token has none', {
+        hint: 'Log in with an auth method such as AppRole or JWT. Root tokens and manually created tokens have no entity.',
       });
     }
     const name = createHash('sha256').update(JSON.stringify(of)).digest('hex');
@@ -85,7 +85,7 @@ export class IdempotencyStore {
     const { state, claim, box } = data as Members;
     const known = state === 'claimed' || state === 'issued' || state === 'ended';
     if (!known || typeof claim !== 'string' || typeof box !== 'string') {
-      throw new QuorateError('server-response', `${this.#place.path} contains something that quorate did not write`);
+      throw new QuorateError('server-response', `${this.#place.path} contains data that quorate did not write`);
     }
     return { version, entry: { state, claim, box } };
   }
@@ -123,7 +123,7 @@ export class IdempotencyStore {
     try {
       return JSON.parse(Buffer.from(text, 'base64').toString()) as Members;
     } catch {
-      throw new QuorateError('server-response', `${path} returned something that quorate did not write`);
+      throw new QuorateError('server-response', `${path} returned data that quorate did not write`);
     }
   }
 }

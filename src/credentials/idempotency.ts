@@ -41,7 +41,7 @@ export class IdempotencyKey {
     for (let since = Date.now(); stored.entry?.state === 'claimed' && Date.now() - since < waitMs;) {
       await systemClock.sleep(POLL_INTERVAL_MS, signal);
       if (signal?.aborted === true) {
-        throw new QuorateError('cancelled', 'waiting for the other job with this key was cancelled');
+        throw new QuorateError('cancelled', 'cancelled while waiting for another job with the same idempotency key');
       }
       const { version } = stored;
       stored = await store.read();
@@ -144,6 +144,6 @@ export async function issueOnce<T>(key: IdempotencyKey | undefined, issuance: Is
     if (isStored) return credential;
   }
   throw new QuorateError('idempotency-busy', 'other jobs keep using the same idempotency key', {
-    hint: 'Give each job its own key, for example with its number in the matrix.',
+    hint: 'Give each job a unique key, for example by appending its matrix index.',
   });
 }

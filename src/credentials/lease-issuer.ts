@@ -49,13 +49,13 @@ export function leaseIssuer<T extends { readonly lease: Lease }>(
       let { secret, token = loginAsLeaseToken(login.session) } = issued;
       [lastLease, lastLogin] = [secret.lease.id, login];
       if (issued.isRestored) {
-        context.say('Using the credential that this key already has.');
+        context.say('Reusing the credential already issued for this idempotency key.');
         token = await resumeToken(token, ttlMs, options);
         secret = { ...secret, lease: await resumeLease(token, secret.lease, options) };
       }
       if (previous === undefined && context.tokenTtlMs !== undefined && token.ttlMs > ttlMs + ROUNDING_MS) {
         context.warn(
-          `--token-ttl has no effect on ${engine.name}: it needs a token other than root that may create a child token`,
+          `--token-ttl has no effect on ${engine.name}: it needs a non-root token that may create child tokens`,
         );
       }
       return new ActiveLease(engine, context, secret, token, login);
@@ -119,8 +119,8 @@ async function logInForReplacement(
     if (ttlMs > 0 && (oldExpiry === Infinity || expiresAt > oldExpiry + ROUNDING_MS)) return login;
     throw (
       denial ??
-      new QuorateError('denied', "quorate's token does not outlive the current credential", {
-        hint: 'Use --login, or have the token replaced in the file that quorate reads it from.',
+      new QuorateError('denied', "quorate's token expires no later than the current credential", {
+        hint: 'Use --login, or keep the token file that quorate reads up to date.',
       })
     );
   } catch (error) {
@@ -130,7 +130,7 @@ async function logInForReplacement(
 }
 
 function cannotRevoke(name: string): QuorateError {
-  return new QuorateError('denied', `this login could not revoke a credential of ${name}, so none was requested`, {
-    hint: 'Add to its policy: path "sys/leases/revoke" { capabilities = ["update"] }. With auth/token/create as well, the credential ends soon after a crash.',
+  return new QuorateError('denied', `no credential was requested for ${name}, because this token would be unable to revoke it`, {
+    hint: 'Add to the token\'s policy: path "sys/leases/revoke" { capabilities = ["update"] }. Also allow auth/token/create, so that the credential is revoked soon after a crash.',
   });
 }

@@ -36,7 +36,7 @@ interface LeaseRequest {
   readonly lostHint?: string;
 }
 
-const LOST_HINT = 'If it was created, it is valid until it expires, or until the token that requested it ends.';
+const LOST_HINT = 'If a credential was created, it stays valid until it expires, or until the requesting token expires or is revoked.';
 
 /**
  * Requests a dynamic secret. The request is sent once, because each one creates another secret.
@@ -49,7 +49,7 @@ export async function requestLease(
   options: CallOptions,
 ): Promise<{ readonly reply: Reply; readonly lease: Lease }> {
   const lost = (cause: string): QuorateError =>
-    new QuorateError('credential-reply-lost', `a credential of ${role} was requested, but ${cause}`, {
+    new QuorateError('credential-reply-lost', `a credential for ${role} was requested, but ${cause}`, {
       hint: `${LOST_HINT} ${lostHint}`.trim(),
     });
   let isSent = false;
@@ -62,9 +62,9 @@ export async function requestLease(
     .catch((error: unknown) => {
       const isCancelled = isQuorateError(error, 'cancelled');
       if (!isSent || !(isCancelled || isUnanswered(error))) throw error;
-      throw lost(isCancelled ? 'quorate was interrupted before the reply' : 'the reply never arrived');
+      throw lost(isCancelled ? 'quorate was interrupted before the response arrived' : 'no response arrived');
     });
-  if (isGatewayError(reply)) throw lost(`a proxy answered with status ${reply.status}`);
+  if (isGatewayError(reply)) throw lost(`a proxy responded with status ${reply.status}`);
   return { reply, lease: readLease(reply, sentAt) };
 }
 
@@ -94,7 +94,7 @@ export async function renewLease(
   const reply = await session.request('POST', 'sys/leases/renew', body, { ...options, repeatable: true });
   if (isUnknownLease(reply)) throw unknownLease(id);
   if (reply.status === 400 && reply.errors.some((line) => /not renewable/i.test(line))) {
-    throw new QuorateError('lease-limit', `the lease ${id} cannot be renewed`, { hint: 'Request a new one.' });
+    throw new QuorateError('lease-limit', `the lease ${id} cannot be renewed`, { hint: 'Request a new credential.' });
   }
   if (reply.status !== 200) throw explain?.(reply, id) ?? leaseRefusal('renew', reply);
   const lease = { ...readLease(reply, sentAt), id };
@@ -129,7 +129,7 @@ function isUnknownLease({ status, errors }: Reply): boolean {
 }
 
 export function unknownLease(id: string): QuorateError {
-  return new QuorateError('lease-unknown', `the server knows no lease ${id}`, {
-    hint: 'It has expired, was revoked, or is in another namespace.',
+  return new QuorateError('lease-unknown', `lease ${id} not found on the server`, {
+    hint: 'Check the namespace. The lease may also have expired or been revoked.',
   });
 }

@@ -61,7 +61,7 @@ export class RenewedLogin {
     // A batch token has no accessor, and cannot be revoked.
     if (this.own && this.accessor !== undefined && !(await tryRevokeSelf(this.session, this.accessor))) {
       this.#warn(
-        `quorate's own login is not known to be revoked, and works until it expires. Its accessor: ${this.accessor}`,
+        `could not confirm that quorate's token is revoked; it may work until it expires. Accessor: ${this.accessor}`,
       );
     }
     this.session.close();

@@ -37,7 +37,7 @@ export function chooseMaskOutput(
   isRunnerStream: (descriptor: number) => boolean = mayLeadToRunner,
 ): number | string {
   if (env['GITHUB_ACTIONS'] === 'true') {
-    return [2, 1].find(isRunnerStream) ?? "neither standard error nor standard output leads to GitHub's runner";
+    return [2, 1].find(isRunnerStream) ?? "neither standard error nor standard output is connected to GitHub's runner";
   }
   // A container that a GitHub step starts has the runner's pipes, but none of its variables.
   const mayBeGithub = CI_VARIABLES.every((name) => (env[name] ?? '') === '') && isRunnerStream(1);

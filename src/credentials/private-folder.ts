@@ -48,7 +48,7 @@ export class PrivateFolder {
       if (path === undefined) continue;
       const isUsersChoice = base === chosen && isTmpfs(SHARED_MEMORY) === true;
       if (!isUsersChoice && isTmpfs(base) !== true)
-        warn?.('no tmpfs here: secret files are on disk until the program exits');
+        warn?.('no tmpfs available: secret files are stored on disk until the program exits');
       const warden = run(WARDEN, path);
       void sweep(base, path);
       return new PrivateFolder(path, () => warden.stdin?.end());

@@ -76,8 +76,8 @@ export class Program {
     const { group } = this.job;
     if (!group.isRunning()) return;
     // A shell's background processes ignore SIGINT.
-    this.stop(Date.now() + STOP_GRACE_MS, 'processes of the program have not exited: killing them');
+    this.stop(Date.now() + STOP_GRACE_MS, "the program's child processes have not exited: killing them");
     while (group.isRunning() && Date.now() < this.#killedAt + KILL_WAIT_MS) await systemClock.sleep(POLL_INTERVAL_MS);
-    if (group.isRunning()) this.#warn('processes of the program could not be killed, and are still running');
+    if (group.isRunning()) this.#warn("the program's child processes could not be killed, and are still running");
   }
 }

@@ -112,7 +112,7 @@ export async function revokeLease(
         if (!isQuorateError(error, 'denied') || session === sessions.at(-1)) throw error;
       }
     }
-    throw new QuorateError('bug', 'a lease was to be revoked without a token');
+    throw new QuorateError('bug', 'no token was supplied to revoke the lease');
   };
   const report = (error: QuorateError): void => {
     if (refusals === 0) onError?.(error);

@@ -30,7 +30,7 @@ export function parseRole(
   const [, mount = usual, role = ''] = /^(?:(.+)\/)?([A-Za-z0-9_][A-Za-z0-9_.-]*)$/.exec(place) ?? [];
   const hint = `For example ${option} ${example}${known.length === 0 ? '' : `. Settings: ${known.join(', ')}`}`;
   if (role === '' || !mount.split('/').every((part) => part !== '' && !/^\.\.?$|\p{C}/u.test(part))) {
-    throw new QuorateError('usage', `${option} takes a role, with the engine's mount in front where it has another`, {
+    throw new QuorateError('usage', `${option} takes ROLE, or MOUNT/ROLE for a non-default mount`, {
       hint,
     });
   }
@@ -38,10 +38,10 @@ export function parseRole(
   for (const part of parts) {
     const [, name, value] = /^([a-z-]+)=(.+)$/.exec(part) ?? [];
     if (name === undefined || value === undefined || !known.includes(name)) {
-      throw new QuorateError('usage', `${option} takes ROLE,NAME=VALUE,... with settings that it knows`, { hint });
+      throw new QuorateError('usage', `${option} has an unknown or malformed setting; use ROLE,NAME=VALUE,...`, { hint });
     }
     if (settings.has(name) && !lists.includes(name))
-      warn?.(`${option} ${role} has ${name} more than once: the last one is used`);
+      warn?.(`${option} ${role} sets ${name} more than once: the last value is used`);
     settings.set(name, [...(settings.get(name) ?? []), value]);
   }
   return { mount, role, settings };
@@ -58,7 +58,7 @@ export const readSetting = ({ settings }: RoleRequest, name: string): string | u
 export function readVariableSetting(spec: RoleRequest, name: string): string | undefined {
   const value = readSetting(spec, name);
   if (value === undefined || VARIABLE.test(value)) return value;
-  throw new QuorateError('usage', `the setting ${name} of ${spec.role} is not the name of a variable`, {
-    hint: 'A name consists of letters, digits and underscores.',
+  throw new QuorateError('usage', `the setting ${name} of ${spec.role} is not a valid variable name`, {
+    hint: 'Use only letters, digits and underscores.',
   });
 }

@@ -88,7 +88,7 @@ class Runner {
       }
       const ended = new Date().toISOString();
       if (this.#slots.some(({ credential }) => credential.kind !== 'kv') && program.job.group.isRunning(false)) {
-        warn('the program has left processes running, whose credentials are revoked now');
+        warn('the program left processes running; their credentials are being revoked');
       }
       return { program: end, ended, reports: await Promise.all(this.#slots.map((slot) => slot.end(end))) };
     } finally {
@@ -113,7 +113,7 @@ class Runner {
     if (killAfterMs === undefined) return;
     const killAt = Date.now() + killAfterMs;
     void program.after(killAfterMs / 2, () => {
-      program.stop(killAt, 'the job was cancelled, and the program is still running: killing it to revoke in time');
+      program.stop(killAt, 'the job was cancelled but the program is still running: killing it so that credentials can be revoked in time');
     });
   }
 
@@ -266,7 +266,7 @@ class Runner {
     }
     const fresh = replacements.map(({ next }) => next);
     const restarted = await this.#start(startJob, fresh);
-    this.#request.say(`the program was restarted with a new credential of ${listNames(fresh)}`);
+    this.#request.say(`the program was restarted with a new credential for ${listNames(fresh)}`);
     return restarted;
   }
 
@@ -286,7 +286,7 @@ class Runner {
     const stale = replacements.flatMap(({ slot, next }) => changedVariables(slot.credential, next));
     for (const { slot, next } of replacements) slot.replace(next, true);
     if (policy.reloadSignal !== undefined) program.job.kill(policy.reloadSignal);
-    say(`the program has a new credential of ${listNames(replacements.map(({ next }) => next))}`);
+    say(`the program has a new credential for ${listNames(replacements.map(({ next }) => next))}`);
     if (stale.length === 0) return;
     warn(`the running program keeps the old value of the variable ${stale.join(', ')}: only a restart can change it`);
   }

@@ -99,7 +99,7 @@ export function parseSelector(text: string, option = '--kv'): Selector {
     });
   }
   if (name !== undefined && (settings?.prefix !== undefined || settings?.keepsNames === true)) {
-    throw new QuorateError('usage', `${option}: prefix and names apply to derived names, not to =${name}`);
+    throw new QuorateError('usage', `${option}: the prefix and names settings cannot be combined with =${name}`);
   }
   return { path, field, name, ...settings };
 }
@@ -146,14 +146,14 @@ export function deriveVariable({ path, field, prefix = '', keepsNames }: Omit<Re
   if (!/^[A-Za-z_][\w.-]*$/.test(name) || !/[A-Za-z]/.test(name)) {
     throw new QuorateError(
       'usage',
-      `the field ${JSON.stringify(field.slice(0, 60))} of ${path} cannot name a variable`,
+      `the field ${JSON.stringify(field.slice(0, 60))} of ${path} is not a valid variable name`,
       {
         hint: `Add a prefix, as in '${path},prefix=APP_', or select the fields one by one: '${path}#FIELD=NAME'.`,
       },
     );
   }
   if (!UNSAFE.test(name) && !UNSAFE_LOWER_CASE.test(name)) return name;
-  throw new QuorateError('usage', `${path} has a field ${name}, which would change how programs run`, {
-    hint: `Add a prefix, as in '${path},prefix=APP_', or select the fields one by one. '${path}#${field}=${name}' passes this one.`,
+  throw new QuorateError('usage', `${path} would set the variable ${name}, which changes how programs run`, {
+    hint: `Add a prefix, as in '${path},prefix=APP_', or select the fields one by one. To pass this field anyway, use '${path}#${field}=${name}'.`,
   });
 }

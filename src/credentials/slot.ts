@@ -129,9 +129,9 @@ export class Slot {
   describe(): string {
     const { name } = this.credential;
     if (this.state === 'changed') return `${name} has changed`;
-    if (this.state === 'revoked') return `the credential of ${name} is no longer valid`;
+    if (this.state === 'revoked') return `the credential for ${name} is no longer valid`;
     const remainingMs = this.expiresAt - this.#options.clock.now();
-    return `the credential of ${name} ${remainingMs > 0 ? `ends in ${showDuration(remainingMs / 1000)}` : 'has expired or was revoked'}`;
+    return `the credential for ${name} ${remainingMs > 0 ? `expires in ${showDuration(remainingMs / 1000)}` : 'has expired or was revoked'}`;
   }
 
   /** Issues the replacement. @returns undefined if none is needed or available. Throws only bugs. */
@@ -159,7 +159,7 @@ export class Slot {
       const timeout = Math.max(2_000, Math.min(10_000, this.#leadMs / 3));
       const next = await this.#provider({ signal, timeout, previous: { expiresAt: this.expiresAt } });
       if (this.state === 'changed' || next.lifetime.expiresAt > Math.max(this.expiresAt, clock.now())) return next;
-      this.reject(next, 'the server issues none that lasts longer');
+      this.reject(next, 'the server does not issue a credential that expires later');
       // The limit is that of a CA or a role, which an immediate retry would not change.
       this.#notBefore = Math.max(this.#notBefore, (clock.now() + this.expiresAt) / 2);
     } catch (error) {
@@ -183,7 +183,7 @@ export class Slot {
 
   #fail(cause: string): void {
     const { clock, warn } = this.#options;
-    if (cause !== this.#reported) warn(`${this.describe()}, and there is no new one yet: ${cause}`);
+    if (cause !== this.#reported) warn(`${this.describe()}, and no replacement is available yet: ${cause}`);
     this.#reported = cause;
     this.#failures += 1;
     const remainingMs = this.expiresAt - clock.now();
@@ -232,7 +232,7 @@ export class Slot {
         rethrowBug(error);
         if (isOver()) return;
         if (error.message !== reported)
-          warn(`${name} could not be checked, and the program keeps it: ${error.message}`);
+          warn(`could not check ${name}; the program keeps its current credential: ${error.message}`);
         reported = error.message;
       }
     }

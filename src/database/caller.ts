@@ -6,7 +6,7 @@ import type { TokenSession } from '../vault/tokens.ts';
 /** A login on a cluster, as far as databases need one. */
 export type Caller = TokenSession;
 
-const NO_POLICY = 'No policy of this login allows it. quorate db setup creates logins that may.';
+const NO_POLICY = "The token's policies do not allow this. Use an auth role created by quorate db setup.";
 
 /** What a refusal means, for requests whose statuses mean nothing more: see `refusal` of vault. */
 export const refusal = (asked: string, reply: Reply, hint?: string): QuorateError =>

@@ -37,7 +37,7 @@ export async function readConnection(
   if (isNoEngine(reply)) throw noEngine(mount);
   if (reply.status === 404) {
     throw new QuorateError('server-error', `the server has no connection ${name} at ${mount}`, {
-      hint: `${serverCli()} list ${mount}/config lists the existing ones. Use --mount for another mount.`,
+      hint: `List the connections with ${serverCli()} list ${mount}/config, or select another mount with --mount.`,
     });
   }
   if (reply.status !== 200) throw refusal(`GET ${path}`, reply);
@@ -48,7 +48,7 @@ export async function readConnection(
     const { plugin_name: given } = settings;
     const plugin = typeof given === 'string' ? given : 'another plugin';
     throw new QuorateError('server-response', `the connection ${name} (${plugin}) has no username`, {
-      hint: 'quorate needs connections with a username and a password.',
+      hint: 'Use a connection that has a username and a password.',
     });
   }
   const roles = settings['allowed_roles'];
@@ -121,7 +121,7 @@ export async function logInAfresh(
   if (reply.status === 403 || reply.status === 503) throw refusal(`POST ${path}`, reply);
   throw new QuorateError(
     'database-unreachable',
-    `the server cannot reach the database of ${name}: ${reply.errors.join('; ')}`,
-    { hint: 'Nothing was changed. Bring the database back, then run the command again.' },
+    `the server cannot reach the database of connection ${name}: ${reply.errors.join('; ')}`,
+    { hint: 'Nothing was changed. Make the database reachable, then run the command again.' },
   );
 }

@@ -48,7 +48,7 @@ export async function issueForKey(
     options: { signal },
   });
   await token?.close();
-  if (isRestored) say('Using the credential that this key already has.');
+  if (isRestored) say('Reusing the credential already issued for this idempotency key.');
   return secret;
 }
 
@@ -79,10 +79,10 @@ export async function endKey(caller: Caller, request: EndRequest): Promise<Ended
     const token = openStoredToken(caller, stored.content);
     if (token !== undefined) await discardToken(token);
   } else {
-    throw unknownLease('of this key');
+    throw unknownLease('for this idempotency key');
   }
   if ((await key.write('ended')) !== undefined) return ended;
-  throw new QuorateError('idempotency-busy', 'the credential was revoked, but another job is using this key', {
+  throw new QuorateError('idempotency-busy', 'the credential was revoked, but another job is using this idempotency key', {
     hint: 'Run the command again once that job is done.',
   });
 }

@@ -17,7 +17,7 @@ export interface Credential {
 }
 
 const LOST_HINT =
-  'quorate db leases lists it, and quorate db revoke revokes it. With --idempotency-key, the next call does that.';
+  'Find it with quorate db leases and revoke it with quorate db revoke. With --idempotency-key, the next run revokes it.';
 
 /**
  * Asks the database engine for one credential.
@@ -38,8 +38,8 @@ export async function issue(
   }
   const { username, password } = payloadOf(reply);
   if (typeof username !== 'string' || typeof password !== 'string' || lease.id === '') {
-    throw new QuorateError('server-response', `${path} answered without a lease, a username and a password`, {
-      hint: 'quorate needs dynamic roles of the database engine, with passwords.',
+    throw new QuorateError('server-response', `the response from ${path} lacks a lease, username or password`, {
+      hint: 'Use a dynamic role of the database secrets engine that issues passwords.',
     });
   }
   return { username, password: Secret.fromText(password), lease };
@@ -52,14 +52,14 @@ function issueError(role: string, path: string, reply: Reply): QuorateError {
       return refusal(
         `GET ${path}`,
         reply,
-        "The database is read-only, or a replica: the server's connection has to use the primary.",
+        "The database is read-only or a replica: point the server's connection at the primary.",
       );
     }
     if (isDatabaseAway(reply)) {
       return new QuorateError('database-unreachable', `the server cannot reach the database of ${role}: ${text}`, {
         hint: isAccountRefused(reply)
           ? ACCOUNT_REFUSED
-          : 'Nothing was issued. Bring the database back, then try again.',
+          : 'Nothing was issued. Make the database reachable, then try again.',
       });
     }
     return refusal(`GET ${path}`, reply, REDIS_NAME.test(text) ? BLANK : NO_GROUP.test(text) ? GROUP : STATEMENTS);
@@ -70,22 +70,22 @@ function issueError(role: string, path: string, reply: Reply): QuorateError {
 export const explainRenewal: ExplainRenewal = (reply, id) => {
   if (reply.status === 403 || reply.status === 503 || isGatewayError(reply) || !isDatabaseAway(reply)) return undefined;
   return new QuorateError('database-unreachable', `the server cannot reach the database of ${id}`, {
-    hint: 'The credential stays valid until it expires. Bring the database back before that, and renew it again.',
+    hint: 'The credential stays valid until it expires. Make the database reachable before then, and renew again.',
   });
 };
 
-const STATEMENTS = 'The SQL of the role failed: quorate db setup FILE --check compares it with the setup file.';
+const STATEMENTS = "The role's SQL statements failed. Compare them with the setup file: quorate db setup FILE --check.";
 /** PostgreSQL's words, where a role takes its rights from a group that is not there. */
 const NO_GROUP = /\(SQLSTATE 42704\)/;
 const GROUP =
-  'The role takes its rights from that group: quorate db setup FILE --account-sql prints the SQL that creates it.';
+  "Create the group that holds the role's privileges: quorate db setup FILE --account-sql prints the SQL.";
 const ACCOUNT_REFUSED =
-  "Nothing was issued. The database refuses the connection's own account. Does it exist, with the password of the setup? quorate db setup FILE --new-password sends that to the server.";
+  "Nothing was issued. The database rejects the connection's account. Check that it exists with the password in the setup's password file; quorate db setup FILE --new-password sends that password to the server.";
 
 /** Redis has users' names without blanks, and its plugin makes them from the name of the login (OpenBao 2.7.2). */
 const REDIS_NAME = /Usernames can't contain spaces/;
 const BLANK =
-  'The name of this login contains a space, which Redis does not allow: use quorate db exec, or another user-claim for the login.';
+  "The token's display name contains a space, which Redis does not allow in user names: use quorate db exec, or another user-claim for the auth role.";
 
 /** PostgreSQL's SQLSTATE; MySQL's and MariaDB's options, transactions, and replicas; MongoDB's secondaries. */
 const READ_ONLY = /SQLSTATE 25006|Error (?:1290|1792|1836)\b|\bnot primary\b/;
@@ -152,7 +152,7 @@ export async function revoke(caller: Caller, id: string, limits: RevokeLimits): 
 }
 
 const HINTS: Readonly<Record<Unrevoked['why'], string>> = {
-  refused: 'A database administrator has to remove what blocks it. Then run quorate db revoke.',
-  denied: 'Use a login that may update sys/leases/revoke, such as those that quorate db setup creates.',
-  late: 'The server keeps trying for some minutes. Check with quorate db leases, and revoke it with quorate db revoke.',
+  refused: 'Have a database administrator remove the objects that block the revocation, then run quorate db revoke.',
+  denied: 'Use a token that may update sys/leases/revoke, such as one from an auth role that quorate db setup created.',
+  late: 'The server keeps retrying for some minutes. Check the lease with quorate db leases, and revoke it with quorate db revoke.',
 };

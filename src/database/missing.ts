@@ -26,7 +26,7 @@ export async function whyUnissued(
   const { type } = payloadOf(await ask(`sys/internal/ui/mounts/${mount}`));
   if (typeof type === 'string' && type !== 'database') {
     return new QuorateError('server-error', `the secrets engine at ${mount} is of type ${type}, not database`, {
-      hint: 'Give the mount of the database engine with --mount.',
+      hint: "Pass the database secrets engine's mount path with --mount.",
     });
   }
   if (isDenied) {
@@ -58,16 +58,16 @@ async function forOthers(policies: readonly string[], role: string): Promise<Quo
   const { roleOfLogin } = await import('./setup/policies.ts');
   const roles = policies.filter((name) => name !== 'default').map(roleOfLogin);
   if (roles.length === 0 || roles.includes(undefined) || roles.includes(role)) return undefined;
-  return new QuorateError('denied', `this login is for ${roles.join(', ')}, and not for ${role}`, {
-    hint: 'Is the role spelled right? If so, add it to this login in the setup file, and run quorate db setup FILE.',
+  return new QuorateError('denied', `this token grants access to ${roles.join(', ')}, but not to ${role}`, {
+    hint: 'Check the role name. If it is correct, add it to the roles under login in the setup file, then run quorate db setup FILE.',
   });
 }
 
 function denied(mount: string, role: string, isThere: boolean, names: readonly string[]): QuorateError {
-  const policies = names.length === 0 ? 'of this login' : `of this login (${names.join(', ')})`;
+  const policies = names.length === 0 ? 'of this token' : `of this token (${names.join(', ')})`;
   const rule = `path "${mount}/creds/${role}" { capabilities = ["read"] }`;
-  return new QuorateError('denied', `no policy ${policies} allows it to read ${mount}/creds/${role}`, {
-    hint: isThere ? `Add: ${rule}` : `Is ${mount} the mount of the database engine (--mount)? If so, add: ${rule}`,
+  return new QuorateError('denied', `no policy ${policies} allows reading ${mount}/creds/${role}`, {
+    hint: isThere ? `Add to a policy: ${rule}` : `Check that the database secrets engine is mounted at ${mount} (--mount). If so, add to a policy: ${rule}`,
   });
 }
 
@@ -77,8 +77,8 @@ export function isNoEngine({ status, errors }: Reply): boolean {
 }
 
 export function noEngine(mount: string): QuorateError {
-  return new QuorateError('server-error', `the server has no database engine at ${mount}`, {
-    hint: `Give another path with --mount: ${serverCli()} secrets list shows them. Or is it in another namespace?`,
+  return new QuorateError('server-error', `no database secrets engine is mounted at ${mount}`, {
+    hint: `Check the namespace, or pass another path with --mount. ${serverCli()} secrets list shows the mounts.`,
   });
 }
 
@@ -94,14 +94,14 @@ export async function missingRole(
     caller.request(method, `${mount}/${path}`, undefined, { signal }).catch(() => undefined);
   if ((await ask('GET', `static-roles/${role}`))?.status === 200) {
     return new QuorateError('server-error', `${role} is a static role, whose database user is permanent`, {
-      hint: `quorate needs a dynamic role. To read the password of this one: ${serverCli()} read ${mount}/static-creds/${role}`,
+      hint: `Use a dynamic role. To read this static role's password: ${serverCli()} read ${mount}/static-creds/${role}`,
     });
   }
   const names = keysIn(await ask('LIST', 'roles')).slice(0, 10);
   return new QuorateError('server-error', `the server has no role ${role} at ${mount}`, {
     hint:
       names.length > 0
-        ? `It has ${names.join(', ')}. Use --mount for another mount.`
-        : 'Is it in the file that quorate db setup applied? Use --mount for another mount.',
+        ? `Available roles: ${names.join(', ')}. Use --mount for another mount.`
+        : 'Check that the role is in the file that quorate db setup applied. Use --mount for another mount.',
   });
 }

@@ -129,13 +129,13 @@ async function prepareDelivery(
 
 /** An address that refuses a valid credential proves nothing by refusing a revoked one. */
 async function assertProvable(place: Place | undefined, credential: Credential): Promise<void> {
-  if (place === undefined) throw new QuorateError('bug', "a proof needs the database's address");
+  if (place === undefined) throw new QuorateError('bug', "--prove needs the database's address");
   const { enter } = await import('./verify-revoked.ts');
   try {
     await (await enter(await place.databases(), place.target, credential)).close();
   } catch (error) {
     if (!isQuorateError(error)) throw error;
-    throw new QuorateError(error.code, `--prove could not work, so the program was not started: ${error.message}`, {
+    throw new QuorateError(error.code, `the program was not started, because the test login for --prove failed: ${error.message}`, {
       hint: `${error.hint ?? ''} Use --prove-at to check at another address.`.trim(),
     });
   }

@@ -110,7 +110,7 @@ function describeLeft(receipt: Receipt): readonly string[] {
   const { username, lease, program, proof, left } = receipt;
   const ended = program.signal ?? (program.status === null ? undefined : `status ${program.status}`);
   const lines = [
-    `${ended === undefined ? '' : `the program ended with ${ended}; `}could not confirm that its login ${username} is gone`,
+    `${ended === undefined ? '' : `the program exited with ${ended}; `}could not confirm that the database user ${username} was removed`,
   ];
   if (left !== undefined) lines.push(...whyLeft(receipt, left), `then run: quorate db revoke ${lease}`);
   else if (proof.database !== undefined) lines.push(unproved(proof.database));
@@ -119,7 +119,7 @@ function describeLeft(receipt: Receipt): readonly string[] {
 
 function whyLeft({ username, expires }: Receipt, { why, said, closed, owns }: NonNullable<Receipt['left']>): string[] {
   const [, words = said] = /\bERROR: (.*)$/.exec(said) ?? [];
-  const lines = [why === 'refused' ? `the database refused to remove it: ${words}` : said];
+  const lines = [why === 'refused' ? `the database refused to remove the user: ${words}` : said];
   if (owns.length > 0) {
     const places = owns.map(({ database, objects }) =>
       objects.length === 0
@@ -127,32 +127,32 @@ function whyLeft({ username, expires }: Receipt, { why, said, closed, owns }: No
         : `${objects.join(', ')} in the database ${database}`,
     );
     lines.push(
-      `it owns ${places.join('; ')}`,
+      `the user owns ${places.join('; ')}`,
       `as a superuser, run in ${owns.map(({ database }) => database).join(', ')}: ${handOver(username)}`,
     );
   } else if (why === 'refused') {
-    lines.push('a database administrator has to remove it, or what blocks its removal');
+    lines.push('have a database administrator remove the user, or the objects that block its removal');
   }
   if (why !== 'refused') {
     const hasExpired = Date.parse(expires) <= Date.now();
     lines.push(
       hasExpired
-        ? `it expired at ${expires}, so the server may have removed it already`
-        : `it expires at ${expires}, when the server tries to remove it`,
+        ? `the lease expired at ${expires}, so the server may have removed the user already`
+        : `the lease expires at ${expires}, when the server will try to remove the user`,
     );
   }
   lines.push(
     closed
-      ? `${why === 'refused' ? 'until it is removed, it stays in the database, but' : 'it'} is disabled: nobody can log in with it`
-      : 'until it is removed, it can be used, unless the database itself lets it expire (VALID UNTIL)',
+      ? `${why === 'refused' ? 'until it is removed, the user stays in the database, but' : 'the user'} is disabled and cannot log in`
+      : 'until it is removed, the user can log in, unless the database itself expires it (VALID UNTIL)',
   );
   return lines;
 }
 
 function unproved({ login, session, cause }: NonNullable<Receipt['proof']['database']>): string {
-  if (login === 'accepted') return 'the server has revoked it, but the database still accepts it';
-  if (session === 'open') return 'the server has revoked it, but the database still has open sessions of it';
-  return `the server has revoked it, but the database did not confirm it: ${cause ?? 'no answer'}. Use --prove-at to check at another address`;
+  if (login === 'accepted') return 'the server revoked the lease, but the user can still log in to the database';
+  if (session === 'open') return 'the server revoked the lease, but the user still has open database sessions';
+  return `the server revoked the lease, but the database did not confirm it: ${cause ?? 'no response'}. Use --prove-at to check at another address`;
 }
 
 /** What an administrator runs, as a superuser, in each of the databases. */

@@ -95,7 +95,7 @@ async function disableUser(
       maxDelayMs: 500,
       retryError: ({ code }) => code === 'database-unreachable',
       onError: ({ message }) => {
-        warn(`waiting for the database, to see that the credential is gone: ${message}`);
+        warn(`waiting for the database, to verify the revocation: ${message}`);
       },
     });
     return { session, owns: await session.owned(), closed: await session.closeLogin() };

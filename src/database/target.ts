@@ -48,7 +48,7 @@ const CHOOSING = [
 const NOT_CHOOSING = ['', 'any', 'disable', 'false'];
 
 const NAME_IT =
-  'Give its address without credentials: --target postgresql://db.example:5432/app?sslmode=verify-full (or mysql://..., rediss://...)';
+  "Pass the database's address without credentials: --target postgresql://db.example:5432/app?sslmode=verify-full (or mysql://..., rediss://...)";
 
 function unknown(message: string, hint = NAME_IT): QuorateError {
   return new QuorateError('database-target-unknown', message, { hint });
@@ -68,16 +68,16 @@ function refuseSeveral(text: string, whose: string): void {
   if (failover === undefined && !/,|%2C|address=/i.test(hosts) && !inQuery) return;
   throw unknown(
     `${whose} has several hosts, but quorate and its output formats support only one`,
-    'Give one with --target: an address that always leads to the primary, such as a DNS name or a proxy that follows it.',
+    'Pass --target with one address that always points to the primary, such as a DNS name or a proxy.',
   );
 }
 
 function anotherKind(): QuorateError {
   return new QuorateError(
     'database-target-unknown',
-    'the connection on the server is for a kind of database that quorate does not know',
+    "the server's connection uses a database type that quorate does not support",
     {
-      hint: 'Use --preset plain, which passes only user name and password. Or give the address without credentials, with --target postgresql://... (mysql, rediss)',
+      hint: 'Use --preset plain, which passes only the user name and password. Or pass the address without credentials, with --target postgresql://... (mysql, rediss)',
     },
   );
 }
@@ -90,14 +90,14 @@ export function parseTarget(text: string): DatabaseTarget {
   refuseSeveral(text, '--target');
   const url = toUrl(text);
   const engine = url === null ? undefined : SCHEMES[url.protocol];
-  if (url === null || engine === undefined) throw unknown('--target is not the address of a database');
+  if (url === null || engine === undefined) throw unknown('--target is not a database URL');
   if (url.username !== '' || url.password !== '') throw unknown('--target must not contain credentials');
   const ignored =
     PROTECTIONS.find((one) => !NOT_ASKED.includes(url.searchParams.get(one) ?? '')) ??
     CHOOSING.find((one) => !NOT_CHOOSING.includes(url.searchParams.get(one) ?? ''));
   if (ignored !== undefined) {
     throw new QuorateError('database-target-unknown', `--target contains ${ignored}, which quorate does not pass on`, {
-      hint: 'Leave it out there, and set it where the program connects: PGSSLCERT and PGSSLKEY for a client certificate, which quorate reads too; for MySQL ~/.my.cnf.',
+      hint: "Remove it from --target and set it in the program's environment: PGSSLCERT and PGSSLKEY for a client certificate (quorate also reads them), or ~/.my.cnf for MySQL.",
     });
   }
   return fromUrl(url, engine);
@@ -108,7 +108,7 @@ export function parseConnectionUrl(text: string): DatabaseTarget {
   const mysql = /@(?:tcp|unix)\((?<at>[^)]*)\)\/(?<database>[^?]*)(?:\?(?<query>.*))?$/.exec(text)?.groups;
   if (mysql !== undefined) return fromGo(mysql['at'] ?? '', mysql['database'] ?? '', mysql['query'] ?? '');
   const plain = text.replaceAll(/\{\{[^}]*\}\}/g, 'x');
-  refuseSeveral(plain, 'the connection on the server');
+  refuseSeveral(plain, "the server's connection");
   const url = toUrl(plain);
   const engine = url === null ? undefined : SCHEMES[url.protocol];
   if (url === null || engine === undefined) throw anotherKind();
@@ -144,7 +144,7 @@ function fromUrl(url: URL, engine: Engine): DatabaseTarget {
     .toLowerCase()
     .replace('_', '-');
   const tls = MODES.find((one) => one === mode) ?? (Object.hasOwn(MYSQL_MODES, mode) ? MYSQL_MODES[mode] : undefined);
-  if (host === '' || tls === undefined) throw unknown('the address of the database has no host, or an unknown sslmode');
+  if (host === '' || tls === undefined) throw unknown("the database's address has no host, or an unknown sslmode");
   const database = decoded(url.pathname.replace(/^\//, ''));
   if (engine === 'redis') checkRedis(url, { host, tls, database });
   const sessions = engine === 'postgresql' ? (url.searchParams.get('target_session_attrs') ?? '') : '';
@@ -164,7 +164,7 @@ function portsOf(url: URL, engine: Engine): Pick<DatabaseTarget, 'port' | 'ports
   const text = (engine === 'postgresql' ? url.searchParams.get('port') : null) ?? url.port;
   const ports = text.split(',').map((one) => (one === '' ? PORTS[engine] : Number(one)));
   const [port = PORTS[engine]] = ports;
-  if (ports.some((one) => !Number.isInteger(one))) throw unknown('the address of the database has an invalid port');
+  if (ports.some((one) => !Number.isInteger(one))) throw unknown("the database's address has an invalid port");
   return ports.every((one) => one === port) ? { port } : { port, ports };
 }
 
@@ -174,16 +174,16 @@ const redisMode = ({ protocol }: URL): TlsMode =>
 
 function checkRedis(url: URL, { host, tls, database }: Pick<DatabaseTarget, 'host' | 'tls' | 'database'>): void {
   if (host.startsWith('/')) throw unknown('quorate connects to Redis by TCP, not through a socket');
-  if (!/^[0-9]*$/.test(database)) throw unknown('Redis databases have numbers, not names');
+  if (!/^[0-9]*$/.test(database)) throw unknown('a Redis database must be a number, not a name');
   if (tls === 'prefer' || (tls === 'disable' && redisMode(url) !== 'disable'))
-    throw unknown('the address of the database does not say whether to use TLS');
+    throw unknown("the database's address does not specify whether to use TLS");
 }
 
 function decoded(text: string): string {
   try {
     return decodeURIComponent(text);
   } catch {
-    throw unknown('the address of the database has an invalid % escape');
+    throw unknown("the database's address has an invalid % escape");
   }
 }
 
@@ -262,7 +262,7 @@ export async function findTarget(
       const other = reply.status === 403 ? await loginForOthers(caller, role, { signal }) : undefined;
       throw (
         other ??
-        unknown(`the server does not reveal the address of the database of ${role} (GET ${path}: ${reply.status})`)
+        unknown(`cannot read the database's address for role ${role} from the server (GET ${path}: ${reply.status})`)
       );
     }
     if (reply.status !== 200) throw refusal(`GET ${path}`, reply);
@@ -297,9 +297,9 @@ export function oneHost(target: DatabaseTarget): DatabaseTarget {
   if (placesOf(target).length === 1) return target;
   throw new QuorateError(
     'database-target-unknown',
-    'the address of the database has several hosts, but quorate itself can log in to only one',
+    "the database's address has several hosts, but quorate itself can log in to only one",
     {
-      hint: 'Give one that always leads to the primary, such as a DNS name or a proxy that follows it: with --target, or with --prove-at if programs can use all of them.',
+      hint: 'Pass one address that always points to the primary, such as a DNS name or a proxy: with --target, or with --prove-at if the program can use all hosts.',
     },
   );
 }
@@ -314,9 +314,9 @@ function parseMongodb(url: URL): DatabaseTarget {
   if (url.protocol === 'mongodb+srv:') {
     throw new QuorateError(
       'database-target-unknown',
-      'the address of the database stands for several hosts, but quorate supports only one',
+      'a mongodb+srv address resolves to several hosts, but quorate supports only one',
       {
-        hint: 'Give one, from which drivers find the others: --target mongodb://db1.example/app?tls=true&replicaSet=rs0',
+        hint: 'Pass one host, from which drivers discover the others: --target mongodb://db1.example/app?tls=true&replicaSet=rs0',
       },
     );
   }
@@ -324,9 +324,9 @@ function parseMongodb(url: URL): DatabaseTarget {
   if (!mechanism.startsWith('SCRAM') || options.has('tlsCertificateKeyFile')) {
     throw new QuorateError(
       'database-target-unknown',
-      'the address of the database requires a login without a password',
+      "the database's address requires certificate or other non-password authentication",
       {
-        hint: 'Give the address without credentials: --target mongodb://db.example/app?tls=true',
+        hint: 'Pass the address without credentials: --target mongodb://db.example/app?tls=true',
       },
     );
   }

@@ -47,7 +47,7 @@ function parseEnvFile(content: string, path: string, warn: Warn): ReadonlyMap<st
         const parsed = parseValue(text, start + line.indexOf('=') + 1);
         const earlier = definedOnLine.get(name);
         report(parsed.warning);
-        if (earlier !== undefined) report(`replaces the variable of line ${earlier}. Remove one of the two lines.`);
+        if (earlier !== undefined) report(`overrides the variable set on line ${earlier}. Remove one of the two lines.`);
         variables.set(name, parsed.value);
         definedOnLine.set(name, lineNumber);
         end = parsed.end;
@@ -102,7 +102,7 @@ function parseUnquoted(rest: string): Omit<ParsedValue, 'end'> {
   if (isSpace(before.at(-1)) && !isInsideQuotes) return { value };
   return {
     value,
-    warning: '# starts a comment and cuts the value. Put the value in quotes, or a space before a comment.',
+    warning: '# starts a comment and truncates the value. Quote the value, or put a space before the comment.',
   };
 }
 

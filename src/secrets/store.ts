@@ -40,13 +40,13 @@ export function assertReplacesSecret(path: string, data: unknown, fields: Fields
   const matching = Object.keys(fields).filter((name) => Object.hasOwn(existing, name));
   if (matching.some((name) => !isDeepStrictEqual(existing[name], fields[name]))) return;
   if (matching.length > 0) {
-    throw new QuorateError('program-failed', `the program printed values that ${path} has already`, {
-      hint: 'Nothing was written. Check that it creates a new value.',
+    throw new QuorateError('program-failed', `the program printed the values that ${path} already has`, {
+      hint: 'Nothing was written. Check that the program generates a new value.',
     });
   }
   // The printed names are not shown: a hook may print a secret as one.
   throw new QuorateError('program-failed', `the program printed none of the fields of ${path}`, {
-    hint: `Nothing was written. If it created a new value, revoke that. It has to print one of these names exactly: ${Object.keys(existing).slice(0, 10).join(', ')}.`,
+    hint: `Nothing was written. If the program created a new value, revoke it. The program must print at least one of these fields: ${Object.keys(existing).slice(0, 10).join(', ')}.`,
   });
 }
 
@@ -93,7 +93,7 @@ export async function storeFields(
     }
     if (version === read.version && isRecord(data)) return { ...data, ...fields };
     // A write of ours that is still on its way comes too late now.
-    throw new QuorateError('secret-conflict', `somebody else has written ${place.mount}/${place.path} in the meantime`);
+    throw new QuorateError('secret-conflict', `another client changed ${place.mount}/${place.path} during the rotation`);
   };
   try {
     await retry(() => amendVersioned(watched, place, change), {

@@ -292,6 +292,6 @@ describe('a hostile role', () => {
   it('names nothing else on the server', async () => {
     const { status, log } = await run({ role: '../../sys/seal-status', run: 'true' });
     expect(status).toBe(125);
-    expect(log).toContain('the name of a role');
+    expect(log).toContain('a role name may contain only');
   });
 });

@@ -61,7 +61,7 @@ function createSlot(
   return { slot, clock, counts, warnings, create, run };
 }
 
-const ENDED = 'the credential of app has expired or was revoked; the program continues without it';
+const ENDED = 'the credential for app has expired or was revoked; the program continues without it';
 
 describe('a slot', () => {
   it('revokes each of many credentials once, and keeps a bounded report', async () => {
@@ -114,13 +114,13 @@ describe('an expiry', () => {
   it('is announced before and when it happens, if it is ignored', async () => {
     const { run, warnings } = createSlot('ignore');
     expect(await run(3 * TTL_MS)).toBeUndefined();
-    expect(warnings).toEqual([expect.stringContaining('ends in 15s'), ENDED]);
+    expect(warnings).toEqual([expect.stringContaining('expires in 15s'), ENDED]);
   });
 
   it('is announced once while replacements fail', async () => {
     const { run, warnings } = createSlot('restart', () => Promise.reject(new QuorateError('sealed', 'sealed')));
     expect(await run(3 * TTL_MS)).toBeUndefined();
-    expect(warnings).toEqual([expect.stringContaining('there is no new one yet: sealed'), ENDED]);
+    expect(warnings).toEqual([expect.stringContaining('no replacement is available yet: sealed'), ENDED]);
   });
 
   it('is announced while a replacement hangs', async () => {

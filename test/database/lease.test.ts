@@ -12,7 +12,7 @@ it.each([
   ['error verifying connection: response returned from Conn: WRONGPASS invalid username-password', '--new-password'],
   ['failed to connect: FATAL: password authentication failed for user "x" (SQLSTATE 28P01)', '--new-password'],
   ['failed to execute query: ERROR: role "app_write" does not exist (SQLSTATE 42704)', '--account-sql'],
-  ['error verifying connection: dial tcp 127.0.0.1:6379: connect: connection refused', 'Bring the database back'],
+  ['error verifying connection: dial tcp 127.0.0.1:6379: connect: connection refused', 'Make the database reachable'],
 ])('says what helps when no credential is made: %s', async (answer, hint) => {
   const error: unknown = await issue(answering(answer), 'database', 'read').catch((reason: unknown) => reason);
   expect(error).toBeInstanceOf(QuorateError);

@@ -28,5 +28,5 @@ it.each([
 
 it('a login of quorate db setup is told which roles it is for', async () => {
   const login = loginWith('default', FOR_READ, 'quorate-db-app-migrate-login');
-  await expect(issue(login, 'database', 'app-raed')).rejects.toThrow('for app-read, app-migrate, and not for app-raed');
+  await expect(issue(login, 'database', 'app-raed')).rejects.toThrow('to app-read, app-migrate, but not to app-raed');
 });

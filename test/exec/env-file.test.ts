@@ -56,7 +56,7 @@ describe('a .env file', () => {
     ['hunter', {}, 'ignored'],
     ['=hunter', {}, 'ignored'],
     ['set hunter=2', { 'set hunter': '2' }, 'the name contains'],
-    ['FIRST=hunter', { FIRST: 'hunter' }, 'replaces the variable of line 2'],
+    ['FIRST=hunter', { FIRST: 'hunter' }, 'overrides the variable set on line 2'],
   ])('gets a warning with the line and without its text: %j', async (line, expected, reason) => {
     const { variables, warnings } = await read(`# comment\nFIRST='a\nb'\n${line}\nB=2\n`);
     expect(variables).toEqual({ FIRST: 'a\nb', B: '2', ...expected });

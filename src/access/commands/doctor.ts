@@ -24,15 +24,15 @@ interface Examined {
 /** `quorate access doctor FILE [ROLE...]`: what each role gives, from its making to its end; 5 for a fault. */
 export const command = defineCommand({
   arguments: [
-    { name: 'FILE', description: 'the setup file, which says what each role should give' },
-    { name: 'ROLE', optional: true, variadic: true, description: 'only these roles (default: all of the file)' },
+    { name: 'FILE', description: 'the setup file that defines the roles' },
+    { name: 'ROLE', optional: true, variadic: true, description: 'check only these roles (default: all in the file)' },
   ],
   options: {
     try: {
       value: 'METHOD,...',
       repeat: true,
       description:
-        'a login of yours, for a role whose keys quorate does not issue: cert,role=billing,certificate=FILE,key=FILE',
+        'credentials to test a role whose keys quorate does not issue: cert,role=billing,certificate=FILE,key=FILE',
     },
     ...clusterOptions,
     ...loginOption,
@@ -40,7 +40,7 @@ export const command = defineCommand({
   examples: [
     {
       command: 'quorate access doctor build.yaml',
-      text: 'for each role: issues a key or certificate, tests it, revokes it and checks that it is gone; exit 5 for a fault',
+      text: 'for each role: issues a key or certificate, tests it, revokes it and verifies the revocation; exit 5 on a problem',
     },
     { command: 'quorate access doctor build.yaml ci web', text: 'only the roles ci and web' },
   ],
@@ -55,7 +55,7 @@ export const command = defineCommand({
     const patients = patientsOf({ session, loaded, flavour, run, given, signal });
     const examined: Examined[] = [];
     for (const { name, path, examine } of patients.filter((one) => wanted.length === 0 || wanted.includes(one.name))) {
-      const findings = await output.progress(`examining ${path}`, examine);
+      const findings = await output.progress(`checking ${path}`, examine);
       if (signal.aborted) throw interrupted(findings);
       examined.push({ role: name, path, findings });
     }
@@ -65,8 +65,8 @@ export const command = defineCommand({
       ...examined.flatMap(({ path, findings }) => [paint.strong(path), ...findingLines(findings, paint), '']),
       ...examined
         .filter(({ findings }) => hasFault(findings))
-        .map(({ role, path }) => paint.bad(`${role} (${path}) has faults.`)),
-      ...(isBad ? [] : [paint.good('All roles work as they should.')]),
+        .map(({ role, path }) => paint.bad(`${role} (${path}) has problems.`)),
+      ...(isBad ? [] : [paint.good('All roles passed the checks.')]),
     ]);
     return isBad ? EXIT.unverified : EXIT.done;
   },
@@ -111,8 +111,8 @@ function checkNames(
     some.map(({ name }) => name),
   );
   if (wanted.every((one) => names.includes(one))) return;
-  throw new QuorateError('usage', 'the setup file does not have all of these roles', {
-    hint: `It has ${[...new Set(names)].join(', ')}.`,
+  throw new QuorateError('usage', 'not all of the requested roles are in the setup file', {
+    hint: `Choose from: ${[...new Set(names)].join(', ')}.`,
   });
 }
 
@@ -120,7 +120,7 @@ function checkNames(
 function interrupted(findings: readonly Finding[]): QuorateError {
   const left = findings.filter(({ code, severity }) => code === 'end' && severity === 'error');
   if (left.length === 0)
-    return new QuorateError('cancelled', 'interrupted; nothing that was made for the test works any more');
+    return new QuorateError('cancelled', 'interrupted; no test credential is still valid');
   return new QuorateError('lease-unrevoked', `interrupted: ${left.map(({ message }) => message).join('; ')}`, {
     hint: left
       .map(({ fix }) => fix ?? '')

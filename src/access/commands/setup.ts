@@ -22,12 +22,12 @@ import { QuorateError } from '../../core/errors.ts';
 /** `quorate access setup FILE`: makes the roles and authorities of a reviewed file, or tells how they differ. */
 export const command = defineCommand({
   arguments: [
-    { name: 'FILE', description: 'the setup file: who may do what, from where, and authorities for certificates' },
+    { name: 'FILE', description: 'the setup file: roles, their capabilities and networks, and CAs' },
   ],
   options: {
     'check': { description: 'only compare; exit 5 if the server differs from the file' },
-    'yes': { description: 'make the changes without asking' },
-    'take-over': { description: 'also change logins and roles that are there already and were not made by this file' },
+    'yes': { description: 'apply the changes without asking' },
+    'take-over': { description: 'also modify existing roles that were not created from this file' },
     ...clusterOptions,
     ...loginOption,
   },
@@ -35,7 +35,7 @@ export const command = defineCommand({
     { command: 'quorate access setup build.yaml', text: 'shows what would change, asks, and applies it' },
     {
       command: 'quorate access setup build.yaml --check',
-      text: 'for a nightly job: exit 5 if somebody has changed something',
+      text: 'for a nightly job: exit 5 if the server has drifted from the file',
     },
   ],
   async run(context, values, [file = '']) {
@@ -49,7 +49,7 @@ export const command = defineCommand({
     const engines = await findEngineChanges(session, loaded, {
       flavour,
       tell: (mount, publicKey) => {
-        context.output.say(`for TrustedUserCAKeys of your servers, from ${mount}:\n${publicKey}`);
+        context.output.say(`SSH CA public key of ${mount}, for TrustedUserCAKeys on your servers:\n${publicKey}`);
       },
       signal,
     });
@@ -66,7 +66,7 @@ export const command = defineCommand({
       }
     }
     for (const { role, text } of await findMissedPaths(session, setup, setup.roles, signal)) {
-      context.output.warn(`the role ${role} is allowed ${text}`);
+      context.output.warn(`role ${role} grants access to ${text}`);
     }
     const target: SetupTarget = {
       session,
@@ -101,7 +101,7 @@ async function abilitiesOf(
   const live = (await session.read('sys/policies/acl/default', { signal })) as object | null;
   const checksPolicies = live !== null && 'cas_required' in live;
   if (!checksPolicies && setup['check-and-set'].policies) {
-    output.warn('this server has no check-and-set for policies: anybody who may write them can replace them');
+    output.warn('this server does not support check-and-set for policies: any token with write access can overwrite them');
   }
   const { flavour, version } = server;
   const limited = (method: string): string =>
@@ -112,20 +112,20 @@ async function abilitiesOf(
   if (limited('jwt') !== '' && !isCurrentVault) {
     throw new QuorateError(
       'document-invalid',
-      `logins-per-minute is for approle and cert only on this server: ${limited('jwt')}`,
+      `this server supports logins-per-minute only for approle and cert roles, not for ${limited('jwt')}`,
       {
-        hint: `A rate limit for a role of the jwt method crashes the request. Leave it out; Vault has it from ${ROLE_QUOTAS_SINCE} on.`,
+        hint: `Remove the setting: a rate limit on a jwt role crashes the request. It works on Vault ${ROLE_QUOTAS_SINCE} or later.`,
       },
     );
   }
   const limitsCertificates = flavour === 'openbao' || isCurrentVault;
   if (limited('cert') !== '' && !limitsCertificates) {
     output.warn(
-      `Vault before ${ROLE_QUOTAS_SINCE} is not known to limit the logins of a cert role: ${limited('cert')} stays without a limit`,
+      `no rate limit set for ${limited('cert')}: Vault before ${ROLE_QUOTAS_SINCE} is not known to enforce one for cert roles`,
     );
   } else if (limited('cert') !== '' && flavour === 'vault' && version === '') {
     output.warn(
-      `the server hides its version: the limit of ${limited('cert')} is known to hold from Vault ${ROLE_QUOTAS_SINCE} on`,
+      `the server hides its version: the rate limit for ${limited('cert')} is known to work only on Vault ${ROLE_QUOTAS_SINCE} or later`,
     );
   }
   return { checksPolicies, limitsCertificates, limitsLifetimes: flavour === 'openbao' };

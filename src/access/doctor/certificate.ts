@@ -54,22 +54,22 @@ export async function examineCertificate(
 
 const firstOf = (text: string): X509Certificate => {
   const [pem] = certificatesIn(Buffer.from(text));
-  if (pem === undefined) throw new QuorateError('server-response', 'the server sent no certificate, or no authority');
+  if (pem === undefined) throw new QuorateError('server-response', "the server's response lacks the certificate or its CA certificate");
   return new X509Certificate(pem);
 };
 
 function judgeLeaf(leaf: X509Certificate, authority: X509Certificate, domain: string): readonly Finding[] {
   const now = Date.now();
   const faults: Finding[] = [];
-  if (leaf.checkHost(domain) === undefined) faults.push(fault('certificate', `it is not for ${domain}`));
+  if (leaf.checkHost(domain) === undefined) faults.push(fault('certificate', `the certificate is not valid for ${domain}`));
   if (!leaf.checkIssued(authority) || !leaf.verify(authority.publicKey)) {
-    faults.push(fault('certificate', 'the authority that came with it has not signed it'));
+    faults.push(fault('certificate', 'the certificate is not signed by the CA that the server returned'));
   }
   if (leaf.validFromDate.getTime() > now || leaf.validToDate.getTime() < now) {
-    const text = `it is valid from ${leaf.validFromDate.toISOString()} to ${leaf.validToDate.toISOString()}`;
-    faults.push(fault('certificate', text, 'Compare the clocks of this machine and of the server.'));
+    const text = `the certificate is valid only from ${leaf.validFromDate.toISOString()} to ${leaf.validToDate.toISOString()}`;
+    faults.push(fault('certificate', text, "Compare this machine's clock with the server's."));
   }
-  return faults.length > 0 ? faults : [ok('certificate', `the server issued one for ${domain}, valid now`)];
+  return faults.length > 0 ? faults : [ok('certificate', `the server issued a valid certificate for ${domain}`)];
 }
 
 async function judgeAuthority(
@@ -84,25 +84,25 @@ async function judgeAuthority(
   const isOwn =
     signed.length > 0 ? signed.some((one) => one.fingerprint256 === live.fingerprint256) : name === wanted.name;
   if (!isOwn) {
-    const text = `${mount} signs with another one than the file says: ${String(name)}`;
-    return [fault('authority', text, 'quorate access setup compares them.')];
+    const text = `${mount} signs with a different CA than the setup file specifies: ${String(name)}`;
+    return [fault('authority', text, 'Run quorate access setup to compare them.')];
   }
   const left = (live.validToDate.getTime() - Date.now()) / 1000;
-  const until = `it ends in ${showDuration(left)}`;
+  const until = `the CA certificate expires in ${showDuration(left)}`;
   if (left < ttl) {
     return [
-      fault('authority', `${until}, and certificates of ${showDuration(ttl)} are refused`, 'Renew the authority.'),
+      fault('authority', `${until}, so requests with a TTL of ${showDuration(ttl)} are rejected`, 'Renew the CA certificate.'),
     ];
   }
-  return [left < SOON ? warning('authority', until, 'Renew the authority.') : ok('authority', String(name))];
+  return [left < SOON ? warning('authority', until, 'Renew the CA certificate.') : ok('authority', String(name))];
 }
 
 function judgeEnd({ state, facts, left }: Revocation): Finding {
   const [{ revoked } = { revoked: undefined }] = facts['certificates'] as readonly { readonly revoked?: unknown }[];
-  if (revoked === true) return ok('end', 'the certificate is revoked, and the server shows it as revoked');
+  if (revoked === true) return ok('end', 'the test certificate is revoked, as confirmed by the server');
   if (state === 'expires') {
-    const text = `this login may not revoke certificates: it ends by itself within ${showDuration(SHORT)}`;
-    return warning('end', text, 'The login needs update on revoke-with-key of the engine.');
+    const text = `this token may not revoke certificates; the test certificate expires within ${showDuration(SHORT)}`;
+    return warning('end', text, "Grant the token the update capability on the engine's revoke-with-key path.");
   }
   return fault('end', left.join(' ') || 'the certificate was not revoked');
 }

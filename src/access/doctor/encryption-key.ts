@@ -33,7 +33,7 @@ export async function examineEncryptionKey(request: ExamineRequest, key: Encrypt
   return [
     ...found,
     state === 'proved'
-      ? ok('end', 'the login is revoked, and the server knows it no more')
+      ? ok('end', 'the test token is revoked, as confirmed by the server')
       : fault('end', left.join(' ')),
   ];
 }
@@ -51,10 +51,10 @@ async function logIn(
     try {
       // Without a signal: the token can be revoked only once its reply has arrived.
       token = await createKeyToken(session, mount, name, SHORT * 1000, {});
-      return [ok('login', 'the server makes a login that can use this key alone')];
+      return [ok('login', 'the server issued a token restricted to this key')];
     } catch (error) {
       if (!isQuorateError(error, 'denied')) throw error;
-      return [warning('login', `not tried from here: ${error.message}`, error.hint)];
+      return [warning('login', `not tested from this machine: ${error.message}`, error.hint)];
     }
   };
   found.push(...(await attempt('login', make)));
@@ -73,14 +73,14 @@ async function tryKey(session: Session, key: EncryptionKey): Promise<readonly Fi
     const { signature } = await use('sign', { input: value });
     const { valid } = await use('verify', { input: value, signature });
     return [
-      valid === true ? ok('use', 'it signs, and verifies that') : fault('use', 'it does not verify what it signs'),
+      valid === true ? ok('use', 'signing and verification work') : fault('use', 'the key failed to verify its own signature'),
     ];
   }
   const { ciphertext } = await use('encrypt', { plaintext: value });
   const { plaintext } = await use('decrypt', { ciphertext });
   return [
     plaintext === value
-      ? ok('use', 'it encrypts, and decrypts that')
-      : fault('use', 'it does not decrypt what it encrypts'),
+      ? ok('use', 'encryption and decryption work')
+      : fault('use', 'the key failed to decrypt its own ciphertext'),
   ];
 }

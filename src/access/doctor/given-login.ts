@@ -19,13 +19,13 @@ export function readGiven(
   for (const line of lines) {
     const auth = parseLogin(line, cwd, '--try');
     if (auth.method !== 'cert' && auth.method !== 'jwt') {
-      throw new QuorateError('usage', '--try takes a client certificate or a signed token', { hint: HINT });
+      throw new QuorateError('usage', '--try takes a client certificate or a JWT', { hint: HINT });
     }
     const role = roles.find(
       ({ name, method, mount }) => name === auth.role && method === auth.method && mount === auth.mount,
     );
     if (role === undefined || given.has(role.name)) {
-      throw new QuorateError('usage', '--try names a role of the setup file, with its method and mount, once', {
+      throw new QuorateError('usage', '--try must match the name, method and mount of a role in the setup file, once per role', {
         hint: HINT,
       });
     }

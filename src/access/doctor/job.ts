@@ -50,13 +50,13 @@ export async function examineJob(request: ExamineRequest, role: AccessRole): Pro
         const wanted = { holder: HOLDER, ttl: Math.min(SHORT, keyTtl === 0 ? SHORT : keyTtl), networks: [] };
         key = await keys.issue(() => Promise.resolve(wanted), {});
         way = withKey(keys, key.secret);
-        return [ok('issue', `the server made the key ${key.accessor}`)];
+        return [ok('issue', `the server issued key ${key.accessor}`)];
       })),
     );
     if (key === undefined) return findings;
   } else if (way === undefined) {
-    const what = role.method === 'cert' ? 'a client certificate' : 'a token of your CI';
-    findings.push(warning('login', `not tried: it takes ${what}`, 'Give one with --try.'));
+    const what = role.method === 'cert' ? 'a client certificate' : 'a JWT from your CI system';
+    findings.push(warning('login', `not tested: logging in requires ${what}`, 'Provide one with --try.'));
   }
   const tokens = new MadeTokens(session, key?.id ?? randomBytes(8).toString('hex'));
   try {
@@ -83,7 +83,7 @@ export async function examineJob(request: ExamineRequest, role: AccessRole): Pro
           return [
             ...(await compareRights(session, accessor, role.allow)),
             ...missed.map(({ text, values }) =>
-              fault('rights', `it is allowed ${text}`, `Allow ${values} in the file, and run quorate access setup.`),
+              fault('rights', `the role grants access to ${text}`, `Allow ${values} in the setup file, then run quorate access setup.`),
             ),
           ];
         })),
@@ -104,8 +104,8 @@ async function openRole(session: ClusterSession, { method, mount, name }: Access
   const at = { mount, role: name };
   const keys = method === 'approle' ? await openSecretIds(session, at) : await openCertificates(session, at);
   if (keys !== undefined) return keys;
-  throw new QuorateError('lease-unknown', `${name} has no keys that quorate could issue`, {
-    hint: 'quorate access setup makes the role as the file says.',
+  throw new QuorateError('lease-unknown', `quorate cannot issue keys for role ${name}`, {
+    hint: 'Run quorate access setup to create the role from the setup file.',
   });
 }
 
@@ -131,7 +131,7 @@ async function makeToken(
     return accessor;
   }
   tokens.refused();
-  throw refusal('the server', `POST ${path}`, reply, 'To compare the rights, the login has to be an administrator.');
+  throw refusal('the server', `POST ${path}`, reply, 'Log in as an administrator to compare capabilities.');
 }
 
 /** The key goes first: a login that is still under way then fails. */
@@ -149,7 +149,7 @@ async function end(
     return [];
   });
   const left = [...ofKey, ...ofTokens];
-  return left.length > 0 ? left : [ok('end', 'all that was made for this is revoked, and the server takes it no more')];
+  return left.length > 0 ? left : [ok('end', 'all test credentials are revoked, as confirmed by the server')];
 }
 
 /** Keys of a doctor that was killed, and those that never end. */
@@ -159,10 +159,10 @@ async function findLeftovers(role: RoleKeys): Promise<readonly Finding[]> {
   const findings = keys.flatMap(({ accessor, holder, expires }) => {
     const fix = `quorate access key revoke ${at.role} ${accessor}`;
     if (expires === undefined)
-      return [fault('key', `${accessor} of ${holder ?? 'an unknown holder'} never expires`, fix)];
+      return [fault('key', `key ${accessor} of ${holder ?? 'an unknown holder'} never expires`, fix)];
     if (holder !== HOLDER) return [];
-    const text = `${accessor} is of another run of this command, and lasts until ${new Date(expires).toISOString()}`;
-    return [warning('key', text, `If none is running: ${fix}`)];
+    const text = `key ${accessor} is from another run of this command and is valid until ${new Date(expires).toISOString()}`;
+    return [warning('key', text, `If no other run is in progress: ${fix}`)];
   });
-  return findings.length > 0 ? findings : [ok('leftovers', `none among the ${keys.length} keys of the role`)];
+  return findings.length > 0 ? findings : [ok('leftovers', `no leftover test keys among the role's ${keys.length} keys`)];
 }

@@ -34,16 +34,16 @@ export async function tryLogin(peer: Peer, tokens: MadeTokens, { what, networks,
     const login = await attempt(peer, tokens.options);
     if (login === 'unseen') {
       tokens.refused();
-      const text = `not tried: the server sees no client certificate of whoever connects to ${peer.address}`;
+      const text = `not tested: client certificates sent to ${peer.address} do not reach the server`;
       return { finding: warning('login', text, UNSEEN) };
     }
     if (login === 'elsewhere') {
       tokens.refused();
-      const text = `refused from this machine, which is right: the role is for ${networks.join(', ')}`;
+      const text = `login from this machine denied, as expected: the role is restricted to ${networks.join(', ')}`;
       return { finding: ok('login', text) };
     }
     login.session.close();
-    if (login.accessor === undefined) throw new QuorateError('server-response', 'the login has no accessor');
+    if (login.accessor === undefined) throw new QuorateError('server-response', 'the login response has no token accessor');
     tokens.add(login.accessor);
     return { accessor: login.accessor, finding: ok('login', `${what} can log in from this machine`) };
   } catch (error) {
@@ -53,7 +53,7 @@ export async function tryLogin(peer: Peer, tokens: MadeTokens, { what, networks,
 }
 
 const UNSEEN =
-  'Jobs cannot log in by this address either: TLS ends before the server. To try the role, name its own with --address.';
+  "Jobs cannot log in at this address either, because a proxy terminates TLS. To test the role, pass the server's own address with --address.";
 
 /** With a key that quorate issued. @throws QuorateError as `loginAt` and `understandCertificate`. */
 export const withKey = ({ at, role: { networks, roleId } }: RoleKeys, secret: Secret): Way => ({

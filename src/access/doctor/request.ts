@@ -52,9 +52,9 @@ export async function compare(
   const changes = [...found, ...(await findChanges(session, resources, signal))].filter(
     ({ state }) => state !== 'same',
   );
-  if (changes.length === 0) return [ok('setup', 'the server has it as the file says')];
+  if (changes.length === 0) return [ok('setup', 'the server matches the setup file')];
   return changes.map(({ resource: { path }, state }) => {
-    const text = state === 'new' ? `${path} is not on the server` : `${path} differs from the file`;
-    return fault('setup', text, 'quorate access setup shows the difference, and makes it as the file says.');
+    const text = state === 'new' ? `${path} is not on the server` : `${path} differs from the setup file`;
+    return fault('setup', text, 'Run quorate access setup to review and apply the changes.');
   });
 }

@@ -1,4 +1,5 @@
 import { fault, type Finding, ok, warning } from '../../core/finding.ts';
+import { counted } from '../../core/layout.ts';
 import type { Session } from '../../vault/peer.ts';
 import { refusal } from '../../vault/refusal.ts';
 import { payloadOf } from '../../vault/responses.ts';
@@ -64,14 +65,14 @@ export async function compareRights(session: Session, accessor: string, rules: R
     const has = Array.isArray(found) ? found.map(String).toSorted() : [];
     if (wanted === undefined) unclear.push(one);
     else if (has.join() !== wanted.join()) {
-      const text = `on ${one} it has ${has.join(', ') || 'nothing'}, and the file says ${wanted.join(', ')}`;
-      findings.push(fault('rights', text, 'Does the login have other policies too, by its identity?'));
+      const text = `the capabilities on ${one} are ${has.join(', ') || 'empty'}, but the setup file specifies ${wanted.join(', ')}`;
+      findings.push(fault('rights', text, 'Check whether the token gets other policies from its entity or groups.'));
     }
   }
   const clear = expected.size - unclear.length;
-  if (findings.length === 0 && clear > 0) findings.push(ok('rights', `as the file says, on ${clear} paths`));
+  if (findings.length === 0 && clear > 0) findings.push(ok('rights', `capabilities match the setup file on ${counted(clear, 'path', 'paths')}`));
   if (unclear.length > 0) {
-    const text = `not compared, as templates or several rules decide: ${unclear.join(', ')}`;
+    const text = `paths with templates or overlapping rules were not compared: ${unclear.join(', ')}`;
     findings.push(warning('rights', text));
   }
   return findings;

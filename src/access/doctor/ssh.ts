@@ -29,18 +29,18 @@ export async function examineSsh(
     const { principals, authority, validFrom: from, expiresAt: until } = await inspectSshCertificate(run, certificate);
     const faults: Finding[] = [];
     if (principals.toSorted().join() !== role.principals.toSorted().join()) {
-      const text = `it is for ${principals.join(', ') || 'every user'}, and the file says ${role.principals.join(', ')}`;
+      const text = `the certificate is valid for ${principals.join(', ') || 'every user'}, but the setup file specifies ${role.principals.join(', ')}`;
       faults.push(fault('certificate', text));
     }
     if (authority !== fingerprintOf((await publicKeyOf(session, mount, signal)) ?? '')) {
-      faults.push(fault('certificate', `it is signed by ${authority}, which is not the key that ${mount} shows`));
+      faults.push(fault('certificate', `the certificate is signed by ${authority}, which is not the CA key of ${mount}`));
     }
     if (from > Date.now() || until < Date.now()) {
-      const text = `it is valid from ${new Date(from).toISOString()} to ${new Date(until).toISOString()}`;
-      faults.push(fault('certificate', text, 'Compare the clocks of this machine and of the server.'));
+      const text = `the certificate is valid only from ${new Date(from).toISOString()} to ${new Date(until).toISOString()}`;
+      faults.push(fault('certificate', text, "Compare this machine's clock with the server's."));
     }
-    const good = ok('certificate', `the server signed a key for ${principals.join(', ')}, valid now`);
-    return [...(faults.length > 0 ? faults : [good]), ok('end', 'the key of the certificate is deleted')];
+    const good = ok('certificate', `the server issued a valid certificate for ${principals.join(', ')}`);
+    return [...(faults.length > 0 ? faults : [good]), ok('end', "the test certificate's private key is deleted")];
   };
   return [...findings, ...(await attempt('issue', examine))];
 }

@@ -49,7 +49,7 @@ export class MadeTokens {
       const reply = await this.#session.request('POST', path, { accessor }, { repeatable: true });
       if ((await this.#metadataOf(accessor)) === undefined) continue;
       if (reply.status >= 300) throw refusal('the server', `POST ${path}`, reply);
-      throw new QuorateError('lease-unrevoked', `the token ${accessor} was revoked, and the server still knows it`, {
+      throw new QuorateError('lease-unrevoked', `token ${accessor} was revoked but still exists on the server`, {
         hint: `Revoke it: ${serverCli()} token revoke -accessor ${accessor}`,
       });
     }

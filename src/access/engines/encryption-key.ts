@@ -17,7 +17,7 @@ interface LiveKey {
 export const keyPath = ({ mount, name }: EncryptionKey): string => `${mount}/keys/${name}`;
 
 const rotation = (seconds: number): string =>
-  seconds === 0 ? 'never rotated by the server' : `rotated every ${showDuration(seconds)}`;
+  seconds === 0 ? 'no automatic rotation' : `rotated every ${showDuration(seconds)}`;
 
 /**
  * A key of the transit engine. One that is there keeps its type, and what is encrypted with it: only how often it is
@@ -32,7 +32,7 @@ export async function findEncryptionKey(session: Session, key: EncryptionKey, si
   if (live === null) {
     return toMake({
       path,
-      lines: [`+ an encryption key that cannot leave the server: ${type}, ${rotation(every)}`],
+      lines: [`+ a non-exportable transit key: ${type}, ${rotation(every)}`],
       make: (ending) => {
         const body = { type, exportable: false, allow_plaintext_backup: false, auto_rotate_period: `${every}s` };
         return makeOnce(session, { path, body, look: async () => (await look()) !== null }, ending);
@@ -40,18 +40,18 @@ export async function findEncryptionKey(session: Session, key: EncryptionKey, si
     });
   }
   if (live.type !== type) {
-    throw new QuorateError('preflight-failed', `${path} is of type ${live.type}, and the file says ${type}`, {
-      hint: 'A key keeps its type. Correct the file, or give the new key another name.',
+    throw new QuorateError('preflight-failed', `${path} has type ${live.type}, but the setup file specifies ${type}`, {
+      hint: "A key's type cannot be changed. Correct the file, or use a new key name.",
     });
   }
   if (live.exportable || live.allow_plaintext_backup) {
-    throw new QuorateError('preflight-failed', `${path} can be exported, and this cannot be undone`, {
-      hint: 'Give the file a key of another name, and rewrite with it what the old one has encrypted.',
+    throw new QuorateError('preflight-failed', `the key ${path} is exportable, which cannot be undone`, {
+      hint: 'Use a new key name in the setup file, and re-encrypt existing data with the new key.',
     });
   }
   const isRight = (one: LiveKey | null): boolean => one?.auto_rotate_period === every && !one.deletion_allowed;
   if (isRight(live)) return isThere(path);
-  const deletable = live.deletion_allowed ? ', may be deleted' : '';
+  const deletable = live.deletion_allowed ? ', deletion allowed' : '';
   return toMake({
     path,
     state: 'changed',

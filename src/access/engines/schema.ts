@@ -9,7 +9,7 @@ const domain = v.pipe(
     'a domain such as app.internal',
   ),
 );
-const urls = v.optional(v.array(v.pipe(v.string(), v.regex(/^https?:\/\/[^\s,@]+$/, 'an http or https address'))), []);
+const urls = v.optional(v.array(v.pipe(v.string(), v.regex(/^https?:\/\/[^\s,@]+$/, 'an http or https URL'))), []);
 const roles = <const S extends v.GenericSchema<unknown, { readonly name: string }>>(role: S) =>
   v.pipe(
     v.array(role),
@@ -33,11 +33,11 @@ const authority = v.pipe(
   }),
   v.check(
     (one) => (one['self-signed'] === undefined) === (one.request !== undefined && one.certificate !== undefined),
-    'give request and certificate, for a root that is elsewhere, or self-signed alone',
+    'set either request and certificate (for an external root CA) or self-signed',
   ),
   v.check(
     (one) => one.request === undefined || one.request !== one.certificate,
-    'request and certificate are one file',
+    'request and certificate must be different files',
   ),
 );
 
@@ -76,7 +76,7 @@ const ssh = v.strictObject({
           v.array(v.pipe(v.string(), v.regex(/^[A-Za-z0-9_][A-Za-z0-9_.@-]*$/, 'a user name'))),
           v.minLength(1),
         ),
-        extensions: v.optional(v.array(v.pipe(v.string(), v.regex(/^[a-z][a-zA-Z0-9@.-]*$/, 'such as permit-pty'))), [
+        extensions: v.optional(v.array(v.pipe(v.string(), v.regex(/^[a-z][a-zA-Z0-9@.-]*$/, 'an SSH extension such as permit-pty'))), [
           'permit-pty',
         ]),
         /** At most. */

@@ -24,7 +24,7 @@ export async function findSshAuthority(
   if ((await look()) !== undefined) return isThere(path);
   return toMake({
     path,
-    lines: ['+ an authority, whose key is on this server alone: ed25519'],
+    lines: ['+ an SSH CA whose private key stays on this server: ed25519'],
     async make(ending) {
       const body = {
         generate_signing_key: true,

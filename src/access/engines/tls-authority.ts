@@ -54,15 +54,15 @@ export async function findTlsAuthority(
     if (own !== undefined && own.validToDate.getTime() > Date.now()) {
       return { changes: importOf(place, own, signed, current) };
     }
-    const what = own === undefined ? `none of an authority with the key that ${mount} has` : 'one that has expired';
+    const what = own === undefined ? `no CA certificate for the key in ${mount}` : 'an expired CA certificate';
     throw new QuorateError('preflight-failed', `${certificate} contains ${what}`, {
-      hint: `Have your root sign ${request}, as an authority. If both files are of another server, move them away, and run this again to get the right request.`,
+      hint: `Have your root CA sign ${request} as an intermediate CA. If both files belong to another server, move them away and run this command again to generate a new CSR.`,
     });
   }
   const file = { path: requestFile ?? '', shown: request };
   return {
     changes: requestOf(place, file, key !== undefined),
-    waiting: `${mount} needs ${certificate}: have your root sign ${request}, then run this again`,
+    waiting: `${mount} needs ${certificate}: have your root CA sign ${request}, then run this command again`,
   };
 }
 
@@ -75,7 +75,7 @@ function rootOf({ session, mount, name }: Place, lifetime: number, current: Issu
   const body = { common_name: name, issuer_name: OWN, ...KEY, ttl: lifetime };
   return toMake({
     path,
-    lines: [`+ a root authority, whose key is on this server: ${name}`],
+    lines: [`+ a root CA whose private key is on this server: ${name}`],
     make: (signal) =>
       makeOnce(
         session,
@@ -95,13 +95,13 @@ function requestOf(
   const asking = `${mount}/intermediate/generate/existing`;
   const isWritten = existsSync(file);
   if (!hasKey && isWritten) {
-    throw new QuorateError('file-exists', `${shown} is there already, and ${mount} has no key that it could be for`, {
-      hint: 'Move it away, or name another file for the request.',
+    throw new QuorateError('file-exists', `${shown} already exists, but ${mount} has no private key for that CSR`, {
+      hint: 'Move the file away, or set request to another file name.',
     });
   }
   const key = toMake({
     path: making,
-    lines: [`+ the key of an authority, which stays on this server: ${name}`],
+    lines: [`+ an intermediate CA key that stays on this server: ${name}`],
     make: (signal) =>
       makeOnce(
         session,
@@ -115,11 +115,11 @@ function requestOf(
   });
   const request = toMake({
     path: asking,
-    lines: [`+ the request to your root, in ${shown}`],
+    lines: [`+ a CSR for your root CA to sign, in ${shown}`],
     async make(signal) {
       const made = await session.write(asking, { common_name: name, key_ref: OWN }, { signal, repeatable: true });
       const { csr } = (made ?? {}) as { readonly csr?: unknown };
-      if (typeof csr !== 'string') throw new QuorateError('server-response', `${asking} answered without a request`);
+      if (typeof csr !== 'string') throw new QuorateError('server-response', `the response from ${asking} contains no CSR`);
       await createWhole(file, `${csr.trim()}\n`);
     },
   });
@@ -155,7 +155,7 @@ function importOf(
     toMake({
       path: choosing,
       state,
-      lines: ['+ sign with this certificate'],
+      lines: ['+ set this certificate as the default issuer'],
       async make(signal) {
         const issuer = await findIssuer(session, mount, own, signal);
         const options = { signal, repeatable: true };
@@ -168,7 +168,7 @@ function importOf(
 }
 
 const shown = ({ subject, validToDate }: X509Certificate): string =>
-  `${subject.replaceAll('\n', ', ')}, until ${validToDate.toISOString().slice(0, 10)}`;
+  `${subject.replaceAll('\n', ', ')}, expires ${validToDate.toISOString().slice(0, 10)}`;
 
 /** The certificates of a file; none where there is no such file. @throws QuorateError `file-invalid`. */
 export async function readSigned(file: string): Promise<readonly X509Certificate[]> {
@@ -184,10 +184,10 @@ export async function readSigned(file: string): Promise<readonly X509Certificate
   } catch {
     // Said below.
   }
-  throw new QuorateError('file-invalid', `${file} contains no certificate, or a broken one`);
+  throw new QuorateError('file-invalid', `${file} contains no certificate, or a malformed one`);
 }
 
 const anotherAuthority = (mount: string, { certificate }: Issuer): QuorateError =>
-  new QuorateError('preflight-failed', `${mount} has another authority already: ${shown(certificate)}`, {
-    hint: 'It stays as it is. Choose another mount in the file, or put the certificate of that authority into the file that certificate names.',
+  new QuorateError('preflight-failed', `${mount} already has a different CA: ${shown(certificate)}`, {
+    hint: "That CA was not changed. Use another mount in the setup file, or copy that CA's certificate into the file named by certificate.",
   });

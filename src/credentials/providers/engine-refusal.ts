@@ -13,10 +13,10 @@ export function engineRefusal(
   reply: Reply,
   hint?: string,
 ): QuorateError {
-  const missing = `No engine is mounted at ${mount}. Enable it, as docs/exec.md says, or put the mount of another one in front of the role, such as team/${mount}/${role}.`;
+  const missing = `No secrets engine is mounted at ${mount}. Enable it (see docs/exec.md), or prefix the role with the correct mount, such as team/${mount}/${role}.`;
   return refusal('the server', request, reply, isUnrouted(reply) ? missing : hint);
 }
 
 /** Returns the hint that names the policy rule for a request. */
 export const capabilityHint = (path: string, capability: 'read' | 'update'): string =>
-  `The login needs: path "${path}" { capabilities = ["${capability}"] }`;
+  `The token needs: path "${path}" { capabilities = ["${capability}"] }`;

@@ -40,7 +40,7 @@ export function selectFields(
   const readText = (reference: Reference): string => {
     const value = read(reference);
     if (typeof value === 'string') return value;
-    throw new QuorateError('usage', `the field ${reference.field} of ${reference.path} is binary once decoded`, {
+    throw new QuorateError('usage', `the field ${reference.field} of ${reference.path} decodes to binary data`, {
       hint: 'Pass it in a file: --kv-file, or as=file.',
     });
   };
@@ -65,7 +65,7 @@ function decodeBase64({ path, field }: Reference, text: string): string | Uint8A
   // Buffer.from skips invalid characters without an error.
   if (/[^\w+/-]/.test(digits) || digits.length % 4 === 1) {
     throw new QuorateError('usage', `the field ${field} of ${path} is not base64`, {
-      hint: 'Leave decode=base64 out.',
+      hint: 'Remove decode=base64.',
     });
   }
   const bytes = Buffer.from(digits, 'base64');
@@ -74,7 +74,7 @@ function decodeBase64({ path, field }: Reference, text: string): string | Uint8A
 
 function missingField({ path, field }: Reference, fields: readonly string[]): QuorateError {
   return new QuorateError('server-error', `the secret ${path} has no field ${field}`, {
-    hint: fields.length === 0 ? undefined : `It has ${fields.slice(0, 10).join(', ')}.`,
+    hint: fields.length === 0 ? undefined : `Available fields: ${fields.slice(0, 10).join(', ')}.`,
   });
 }
 

@@ -92,16 +92,16 @@ async function findCluster(
   }
   if (reply.status >= 500 || (reply.status === 404 && reply.errors.length > 0))
     throw engineRefusal(spec, `GET ${path}`, reply);
-  throw new QuorateError('usage', `it is not known where the Kubernetes cluster of ${spec.mount} is`, {
-    hint: `Name it: --kubernetes ${spec.role},server=https://kubernetes.example:6443,ca=ca.pem. Or let the login read it: path "${path}" { capabilities = ["read"] }`,
+  throw new QuorateError('usage', `cannot determine the Kubernetes API server address for ${spec.mount}`, {
+    hint: `Specify it: --kubernetes ${spec.role},server=https://kubernetes.example:6443,ca=ca.pem. Or allow the token to read it: path "${path}" { capabilities = ["read"] }`,
   });
 }
 
 /** kubectl uses HTTP for an address without a scheme. @throws QuorateError `usage`. */
 function assertHttps(cluster: Cluster): Cluster {
   if (/^https:\/\/[^/]/.test(cluster.server)) return cluster;
-  throw new QuorateError('usage', 'the address of the Kubernetes cluster does not begin with https://', {
-    hint: 'The token would be sent unencrypted. Name the cluster: server=https://kubernetes.example:6443',
+  throw new QuorateError('usage', 'the Kubernetes API server address does not begin with https://', {
+    hint: 'The token would be sent unencrypted. Specify an HTTPS address: server=https://kubernetes.example:6443',
   });
 }
 
@@ -117,7 +117,7 @@ async function requestAccount(session: Asker, spec: RoleRequest, options: CallOp
   if (reply.status !== 200) {
     const lacksNamespace = reply.errors.some((line) => line.includes("'kubernetes_namespace' is required"));
     const hint = lacksNamespace
-      ? `Name it: --kubernetes ${role},namespace=apps`
+      ? `Specify the namespace: --kubernetes ${role},namespace=apps`
       : reply.status === 403
         ? capabilityHint(path, 'update')
         : `Check that the role allows this: ${serverCli()} read ${mount}/roles/${role}`;
@@ -129,7 +129,7 @@ async function requestAccount(session: Asker, spec: RoleRequest, options: CallOp
     service_account_token: token,
   } = payloadOf(reply);
   if (typeof name !== 'string' || typeof namespace !== 'string' || typeof token !== 'string' || lease.id === '') {
-    throw new QuorateError('server-response', `${path} answered without a service account, its token and a lease`);
+    throw new QuorateError('server-response', `the response from ${path} lacks a service account, token or lease`);
   }
   return { account: `${namespace}/${name}`, token, lease };
 }

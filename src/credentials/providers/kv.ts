@@ -71,7 +71,7 @@ class KvReader {
   async read({ path, version }: Selector, options: CallOptions): Promise<SecretFields> {
     const { mount, isVersioned } = await this.#findStore(path, options);
     if (!isVersioned && version !== undefined) {
-      throw new QuorateError('usage', `${mount} is a KV store of version 1, which keeps no versions of ${path}`);
+      throw new QuorateError('usage', `cannot select a version of ${path}: ${mount} is a KV version 1 engine`);
     }
     const query = version === undefined ? {} : { query: { version: String(version) } };
     const get = (apiPath: string): Promise<Reply> =>

@@ -40,7 +40,7 @@ export function groupSelectors(
     const entries = [...new URLSearchParams(query.join('?').replaceAll('+', '%2B'))];
     const parameters = Object.fromEntries(entries);
     if (Object.keys(parameters).length < entries.length || group.some(({ version }) => version !== undefined)) {
-      throw new QuorateError('usage', `--${operation} ${path} has a repeated parameter, or a version setting`, {
+      throw new QuorateError('usage', `--${operation} ${path} has a repeated parameter, or an unsupported version setting`, {
         hint: 'Separate the values of a list with commas. Use --kv for versions of KV secrets.',
       });
     }
@@ -72,7 +72,7 @@ export function pathProvider(spec: PathSpec, context: ProviderContext): Provider
     // A null, such as the session token of an IAM user, is no value.
     const data = Object.fromEntries(Object.entries(payloadOf(reply)).filter(([, value]) => value !== null));
     if (reply.status === 200 && Object.keys(data).length > 0) return data;
-    if (reply.status < 300) throw new QuorateError('server-response', `${path} answered without data`);
+    if (reply.status < 300) throw new QuorateError('server-response', `the response from ${path} contains no data`);
     throw refusal('the server', `${method} ${path}`, reply, explainRefusal(spec, reply));
   };
   const reported = new Set<string>();
@@ -163,8 +163,8 @@ async function assertNoToken(parent: TokenSession, path: string, reply: Reply): 
   // A path such as renew-self returns the caller's own token, which is not quorate's to revoke.
   const isCreated = /^auth\/token\/create|^auth\/.+\/login(?:\/|$)/.test(path);
   const isGone = isCreated && (await discardIssuedToken(parent, auth));
-  const fate = isGone ? 'The token was revoked.' : `The token is still valid. Its accessor: ${auth.accessor}.`;
-  throw new QuorateError('usage', `${path} returns a token, and not a secret`, {
+  const fate = isGone ? 'The token was revoked.' : `The token is still valid. Accessor: ${auth.accessor}.`;
+  throw new QuorateError('usage', `${path} returns a token instead of a secret`, {
     hint: `${fate} To give the program a token, use --transit or --keep-token.`,
   });
 }
@@ -172,7 +172,7 @@ async function assertNoToken(parent: TokenSession, path: string, reply: Reply): 
 function explainRefusal({ operation, path }: PathSpec, reply: Reply): string {
   if (reply.status === 403) return capabilityHint(path, operation === 'read' ? 'read' : 'update');
   if (isUnrouted(reply)) {
-    return `No engine is mounted there. ${serverCli()} secrets list shows the mounts.`;
+    return `No secrets engine is mounted at that path. List the mounts with ${serverCli()} secrets list.`;
   }
   return `Check the role's name. ${serverCli()} path-help ${path} shows the operations (--read or --write) and parameters.`;
 }

@@ -38,7 +38,7 @@ export function parseCertificate({ certificate, chain, key }: CertificateTexts):
 }
 
 export const commonNameHint = ({ role }: RoleRequest): string =>
-  `Name the subject: --cert ${role},common-name=app.internal`;
+  `Specify a common name: --cert ${role},common-name=app.internal`;
 
 /**
  * Issues a certificate with a key that the server generates. The request is repeatable: a lost reply held the only copy of
@@ -70,7 +70,7 @@ export async function issueCertificate(
   for (const warning of readWarnings(reply)) warn?.(`${path}: ${warning}`);
   const { certificate, private_key: key, ca_chain: chain, issuing_ca: issuer } = payloadOf(reply);
   if (typeof certificate !== 'string' || typeof key !== 'string') {
-    throw new QuorateError('server-response', `${path} answered without a certificate and its key`);
+    throw new QuorateError('server-response', `the response from ${path} lacks the certificate or its private key`);
   }
   const issuers = Array.isArray(chain) && chain.length > 0 ? chain.map(String) : [];
   if (issuers.length === 0 && typeof issuer === 'string') issuers.push(issuer);
@@ -105,7 +105,7 @@ export async function revokeCertificate(
     if (await isCertificateRevoked(session, mount, serial, options)) return true;
     if ([403, 404, 405].includes(reply.status) && !isTokenRejected(reply)) return 'not-allowed';
     if (reply.status !== 200) throw refusal('the server', `POST ${path}`, reply);
-    throw new QuorateError('server-error', 'the server does not show it as revoked');
+    throw new QuorateError('server-error', 'the server does not list the certificate as revoked');
   };
   try {
     const subject = `the certificate ${serial} of ${role}`;

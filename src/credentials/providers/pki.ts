@@ -22,7 +22,7 @@ export function pkiProvider(spec: RoleRequest, context: ProviderContext): Provid
   const { session } = context.login;
   const form = readSetting(spec, 'as') ?? 'files';
   if (form !== 'files' && form !== 'variables') {
-    throw new QuorateError('usage', '--cert gives the certificate as=files (default) or as=variables');
+    throw new QuorateError('usage', '--cert takes as=files (default) or as=variables');
   }
   const suffix = form === 'files' ? '_FILE' : '';
   const parts = [
@@ -41,7 +41,7 @@ export function pkiProvider(spec: RoleRequest, context: ProviderContext): Provid
       // A role may need no name and still set a subject, so only the certificate shows whether it has one.
       const { subject, subjectAltName } = new X509Certificate(issued.certificate);
       if ([subject, subjectAltName].some(Boolean)) return issued;
-      throw new QuorateError('usage', `the role ${role} gives no name to a certificate`, {
+      throw new QuorateError('usage', `role ${role} issued a certificate without a subject or alternative name`, {
         hint: commonNameHint(spec),
       });
     } catch (error) {

@@ -52,7 +52,7 @@ export class PrivateAgent {
     while (!existsSync(agent.socket)) {
       if (keeper.pid === undefined || keeper.exitCode !== null || Date.now() > until) {
         await agent.stop();
-        throw new QuorateError('program-failed', 'ssh-agent does not start', { hint: INSTALL });
+        throw new QuorateError('program-failed', 'cannot start ssh-agent', { hint: INSTALL });
       }
       await pause(STEP);
     }

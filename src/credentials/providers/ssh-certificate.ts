@@ -42,7 +42,7 @@ export async function signNewKey(session: Asker, spec: RoleRequest, options: Cal
     const reply = await session.request('POST', path, body, { ...options, repeatable: true });
     const { signed_key: certificate } = payloadOf(reply);
     if (reply.status === 200 && typeof certificate === 'string') return { key: privateKey, certificate };
-    if (reply.status === 200) throw new QuorateError('server-response', `${path} answered without a certificate`);
+    if (reply.status === 200) throw new QuorateError('server-response', `the response from ${path} contains no certificate`);
     const hint = reply.errors.some((line) => /key of type|public_key failed/.test(line))
       ? `Use a key type that the role allows: --ssh ${spec.role},key-type=${type === 'ecdsa' ? 'ed25519' : 'ecdsa'}`
       : `${capabilityHint(path, 'update')}. Check that the role allows these principals and this ttl.`;
@@ -66,6 +66,6 @@ export async function inspectSshCertificate(run: RunProgram, certificate: string
   const [validFrom, expiresAt] = [Date.parse(`${from}Z`), Date.parse(`${until}Z`)];
   if (!Number.isNaN(expiresAt)) return { serial, principals, authority, validFrom, expiresAt };
   throw new QuorateError('server-response', 'the server issued an SSH certificate that never expires', {
-    hint: 'Give the role a ttl.',
+    hint: 'Set a ttl on the role.',
   });
 }

@@ -66,11 +66,11 @@ export async function createKeyToken(
   const reply = await parent.request('POST', path, body, { ...options, repeatable: true });
   if (reply.status !== 200) throw refusal('the server', `POST ${path}`, reply, explainRefusal(reply, path));
   const auth = readAuth(reply.body);
-  if (auth === undefined) throw new QuorateError('server-response', `${path} answered without a token`);
+  if (auth === undefined) throw new QuorateError('server-response', `the response from ${path} contains no token`);
   try {
     const others = auth.policies.filter((policy) => policy !== role);
     if (others.length > 0) {
-      throw new QuorateError('preflight-failed', `a token for ${key} could do more than use it: ${others.join(', ')}`, {
+      throw new QuorateError('preflight-failed', `the token for transit key ${key} has unexpected policies: ${others.join(', ')}`, {
         hint: `The token role ${role} was changed. Restore it with quorate access setup.`,
       });
     }
@@ -78,9 +78,9 @@ export async function createKeyToken(
     if (token !== undefined) return token;
     throw new QuorateError(
       'denied',
-      `the server creates a token for ${key}, and does not accept it from this machine`,
+      `the server issued a token for ${key}, but rejects it from this machine`,
       {
-        hint: 'It is for the networks in the file of quorate access setup: run this there, or add the network of this machine.',
+        hint: "The token is bound to the networks in the access setup file. Run the command from one of them, or add this machine's network.",
       },
     );
   } catch (error) {
@@ -91,7 +91,7 @@ export async function createKeyToken(
 
 function explainRefusal({ errors }: Reply, path: string): string {
   if (errors.some((line) => /unknown role/i.test(line))) {
-    return 'Name the key under encryption-keys in the file of quorate access setup, and run that.';
+    return 'Add the key under encryption-keys in the setup file, then run quorate access setup.';
   }
   if (errors.some((line) => /batch token|restricted use token/i.test(line))) {
     return 'Use an auth role that issues service tokens without a use limit: only these can create tokens.';
@@ -107,11 +107,11 @@ export async function revokeKeyToken(key: string, token: KeyToken, timeoutMs: nu
     wasAccepted ||= (await requestSelf(token.session, options)).status === 200;
     const result = await revokeSelf(token.session, undefined, options);
     if (result === 'valid' || result === 'substituted')
-      throw new QuorateError('server-error', 'the server still accepts it');
+      throw new QuorateError('server-error', 'the server still accepts the token');
     if (wasAccepted) return true;
     if (Date.now() > token.expiresAt) return 'expired';
     // The server rejects a valid token from another network in the same words.
-    throw new QuorateError('denied', 'the server does not accept it from here any more');
+    throw new QuorateError('denied', 'the server no longer accepts the token from this machine');
   };
   const revocation = describeRevocation(credential, await revokeAndVerify(attempt, { timeoutMs }));
   closeKeyToken(token);

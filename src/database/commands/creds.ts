@@ -22,13 +22,13 @@ const options = {
   'format': { value: 'FORMAT', choices: FORMATS, description: 'output format (default: json)' },
   ...roleOptions,
   ...variableOptions,
-  'output': { value: 'FILE', short: 'o', description: 'write it to this new file, which only you can read' },
-  'fd': { value: 'N', description: 'write it to this open file descriptor' },
-  'show': { description: 'print it even if standard output is a terminal' },
-  'github-output': { description: 'with --format github: set outputs of the step, not environment variables' },
+  'output': { value: 'FILE', short: 'o', description: 'write the credential to this new file (mode 0600)' },
+  'fd': { value: 'N', description: 'write the credential to this open file descriptor' },
+  'show': { description: 'print the credential even if standard output is a terminal' },
+  'github-output': { description: 'with --format github: set step outputs instead of environment variables' },
   'idempotency-key': {
     value: 'KEY',
-    description: 'a retried job gets the same credential again while that is valid',
+    description: 'return the same credential to a retried job while it is valid',
   },
   'receipt': { value: 'FILE', description: 'write the role, lease, user name and expiry as JSON to this new file' },
   ...clusterOptions,
@@ -38,14 +38,14 @@ type Values = OptionValues<typeof options>;
 
 /** `quorate db creds ROLE`: one credential, in the words of whatever reads it. */
 export const command = defineCommand({
-  arguments: [{ name: 'ROLE', description: 'a role of the database engine' }],
+  arguments: [{ name: 'ROLE', description: 'a role of the database secrets engine' }],
   options,
   examples: [
-    { command: 'quorate db creds app-read --format pgpass --output ~/.pgpass', text: 'a new file for psql' },
-    { command: 'eval "$(quorate db creds app-read --format env)"', text: 'PGUSER, PGPASSWORD... for this shell' },
+    { command: 'quorate db creds app-read --format pgpass --output ~/.pgpass', text: 'writes a new password file for psql' },
+    { command: 'eval "$(quorate db creds app-read --format env)"', text: 'sets PGUSER, PGPASSWORD... in this shell' },
     {
       command: 'quorate db creds app-read --format github --idempotency-key "$GITHUB_RUN_ID-$GITHUB_JOB-2"',
-      text: 'for later steps, masked in the log; a re-run of the job gets the same one',
+      text: 'for later steps, masked in the log; a re-run of the job gets the same credential',
     },
   ],
   async run(context, values, [role = '']) {

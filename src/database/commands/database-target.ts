@@ -159,9 +159,9 @@ async function pemFile(path: string): Promise<string> {
 function untrusted({ host, port }: DatabaseTarget): QuorateError {
   return new QuorateError(
     'database-authority-unknown',
-    `the certificate of the database at ${host}:${port} was issued by an authority that this machine does not trust`,
+    `the certificate of the database at ${host}:${port} was issued by a CA that this machine does not trust`,
     {
-      hint: 'Give a PEM file with that authority: --database-ca FILE. For quorate db exec, you can also add it to the setup file as ca, and run quorate db setup FILE again.',
+      hint: 'Pass the CA certificate in PEM format with --database-ca FILE. For quorate db exec, you can also set ca in the setup file and run quorate db setup FILE again.',
     },
   );
 }

@@ -22,20 +22,20 @@ const options = {
   ...roleOptions,
   'setup': {
     value: 'FILE',
-    description: 'the setup file, which says what the role should be able to do',
+    description: "the setup file that defines the role's expected privileges",
   },
   'expect': {
     value: 'TEMPLATE',
     choices: TEMPLATES,
-    description: 'what the role should be able to do, without a setup file',
+    description: "the role's expected privileges, if there is no setup file",
   },
-  'job-length': { value: 'TIME', description: 'how long a job takes, to check the TTLs of the role against' },
+  'job-length': { value: 'TIME', description: "a job's typical duration, to check the role's TTLs against" },
   ...targetOption,
   'admin': {
     value: 'NAME',
     description: 'a database administrator, to find (MySQL) and drop users without a lease',
   },
-  'admin-password-file': { value: 'FILE', description: 'a 0600 file with their password (default: ask)' },
+  'admin-password-file': { value: 'FILE', description: "a 0600 file with the administrator's password (default: ask)" },
   ...clusterOptions,
   ...loginOption,
 } as const;
@@ -43,12 +43,12 @@ type Values = OptionValues<typeof options>;
 
 /** `quorate db doctor ROLE`: a credential from its making to its end, and what earlier ones have left; 5 for a fault. */
 export const command = defineCommand({
-  arguments: [{ name: 'ROLE', description: 'a role of the database engine' }],
+  arguments: [{ name: 'ROLE', description: 'a role of the database secrets engine' }],
   options,
   examples: [
     {
       command: 'quorate db doctor app-read --setup app.yaml --job-length 20m',
-      text: 'creates a credential, logs in, tests its rights, revokes it and checks that it is gone; exit 5 for a fault',
+      text: 'creates a credential, logs in, tests its privileges, revokes it and verifies the revocation; exit 5 on a problem',
     },
     {
       command: 'quorate db doctor app-read --expect read-only --admin dba',
@@ -65,7 +65,7 @@ export const command = defineCommand({
     const admin = await adminOf(context, values);
     try {
       const databases = await loadDatabaseDrivers();
-      const { findings, droppable, target } = await context.output.progress('examining the role', () =>
+      const { findings, droppable, target } = await context.output.progress('checking the role', () =>
         examineRole({
           ...{ caller, mount, role, databases, expectation, jobLength, logins, signal: context.signal },
           admin: admin?.open,
@@ -77,7 +77,7 @@ export const command = defineCommand({
       context.output.result({ role, findings: findings.map(toFindingJson) }, () => [
         ...findingLines(findings, paint),
         '',
-        isBad ? paint.bad(`${role} has faults.`) : paint.good(`${role} works as it should.`),
+        isBad ? paint.bad(`${role} has problems.`) : paint.good(`${role} passed the checks.`),
       ]);
       if (admin !== undefined && context.prompts.interactive) await offerToDrop(context, droppable, target, admin.open);
       return isBad ? EXIT.unverified : EXIT.done;
@@ -107,7 +107,7 @@ async function reviewed(context: Context, values: Values, role: string): Promise
     return { expectation: found.template, ca: ca?.file, logins };
   }
   throw new QuorateError('usage', `${values.setup} has no role ${role}`, {
-    hint: `It has ${setup.roles.map(({ name }) => name).join(', ')}.`,
+    hint: `Choose from: ${setup.roles.map(({ name }) => name).join(', ')}.`,
   });
 }
 
@@ -119,7 +119,7 @@ interface Admin {
 async function adminOf(context: Context, values: Values): Promise<Admin | undefined> {
   const user = values.admin;
   if (user === undefined) return undefined;
-  const question = { question: `Password of ${user}`, instead: '--admin-password-file' };
+  const question = { question: `Password for ${user}`, instead: '--admin-password-file' };
   const password = await readPassword(context, values['admin-password-file'], question);
   const databases = await loadDatabaseDrivers();
   return { password, open: (target) => databases.open(target, user, password) };
@@ -138,20 +138,20 @@ async function offerToDrop(
   try {
     for (const { name } of users) {
       output.say(
-        `No lease of this server belongs to ${name}. It can be dropped, unless another Vault server created it.`,
+        `Database user ${name} has no lease on this server. It can be dropped, unless another Vault server created it.`,
       );
-      await prompts.typed('Type its name to drop it, or press Enter to keep it', name);
+      await prompts.typed("Type the user's name to drop it, or press Enter to keep it", name);
       if ((await dropUser(session, target.engine, name)) === 'dropped') output.say(`dropped  ${name}`);
       else if (target.engine === 'mysql')
-        output.warn(`${name} was kept: views, triggers, routines or events need it as definer`);
+        output.warn(`${name} was kept: it is the definer of views, triggers, routines or events`);
       else
         output.warn(
-          `${name} owns something, and stays: REASSIGN OWNED BY ${quoting('postgresql')(name)} TO its owner first`,
+          `${name} was kept because it owns objects: first run REASSIGN OWNED BY ${quoting('postgresql')(name)} TO a new owner`,
         );
     }
   } catch (error) {
     if (!isQuorateError(error, 'cancelled') || context.signal.aborted) throw error;
-    output.say('The others were kept.');
+    output.say('The remaining users were kept.');
   } finally {
     await session.close();
   }

@@ -34,18 +34,18 @@ type Values = OptionValues<typeof options>;
 /** `quorate db exec ROLE -- CMD...`: a credential that lives as long as one program. */
 export const command = defineCommand({
   arguments: [
-    { name: 'ROLE', description: 'a role of the database engine' },
+    { name: 'ROLE', description: 'a role of the database secrets engine' },
     { name: 'CMD', variadic: true, description: 'the program and its arguments, after --' },
   ],
   options,
   examples: [
     {
       command: 'quorate db exec app-migrate -- ./migrate.sh',
-      text: 'PGUSER, PGPASSWORD... (or MYSQL_...) while it runs',
+      text: 'sets PGUSER, PGPASSWORD... (or MYSQL_...) for the script',
     },
     {
       command: 'quorate db exec app-read --preset url --prove --receipt receipt.json -- npm test',
-      text: 'sets DATABASE_URL; afterwards checks that the login is gone',
+      text: 'sets DATABASE_URL; afterwards verifies that the user can no longer log in',
     },
     { command: 'quorate db exec app-read --file pgpass -- psql', text: 'no password in the environment' },
     {
@@ -91,9 +91,9 @@ function readPolicy({
   if (onExpiry === 'replace' && file === undefined) {
     throw new QuorateError(
       'usage',
-      'a running program can get a new credential only through a file: choose its kind with --file',
+      'replacing the credential of a running program requires --file',
       {
-        hint: 'A program that reads variables can be restarted with new ones: --on-expiry restart.',
+        hint: 'For a program that reads environment variables, use --on-expiry restart.',
       },
     );
   }

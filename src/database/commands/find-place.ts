@@ -63,8 +63,8 @@ export async function findPlace(
   const { target, authority: theirs } = found;
   checkFit(target.engine, { presets: preset, hasNames: values.env !== undefined, ...defined({ kind }) });
   if (prove && found.demandsCertificate === true) {
-    throw new QuorateError('usage', `users of ${role} need a client certificate, and quorate has none`, {
-      hint: 'Leave out --prove, which logs in to the database. quorate still checks with the server that the lease is gone.',
+    throw new QuorateError('usage', `database users of ${role} need a client certificate, and quorate has none`, {
+      hint: 'Omit --prove, which logs in to the database. quorate still verifies with the server that the lease is revoked.',
     });
   }
   const logsIn = prove && values['prove-at'] === undefined;

@@ -9,11 +9,11 @@ import { checkMount, checkRole, roleOptions } from './options.ts';
 
 /** `quorate db leases`: what lives, per role; 2 while any is stuck. */
 export const command = defineCommand({
-  arguments: [{ name: 'ROLE', optional: true, variadic: true, description: 'only of these roles (default: all)' }],
+  arguments: [{ name: 'ROLE', optional: true, variadic: true, description: 'list only the leases of these roles (default: all)' }],
   options: { ...roleOptions, ...clusterOptions, ...loginOption },
   examples: [
-    { command: 'quorate db leases', text: 'stuck ones first; exit 2 if there are any' },
-    { command: 'quorate db leases app-migrate --format json', text: 'of one role, for scripts' },
+    { command: 'quorate db leases', text: 'lists overdue leases first; exit 2 if there are any' },
+    { command: 'quorate db leases app-migrate --format json', text: "one role's leases, for scripts" },
   ],
   async run(context, values, roles) {
     const mount = checkMount(values.mount);

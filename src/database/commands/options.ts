@@ -7,7 +7,7 @@ import type { Mapping, Preset, Source } from '../output/fields.ts';
 export const authorityOption = {
   'database-ca': {
     value: 'FILE',
-    description: "a PEM file with the database's certificate authority (default: those that this machine trusts)",
+    description: "a PEM file with the database's CA certificate (default: the CAs that this machine trusts)",
   },
 } as const;
 
@@ -28,7 +28,7 @@ export const variableOptions = {
     value: 'NAME=FIELD',
     repeat: true,
     description:
-      'set a variable of your own; FIELD is username, password, host, port, database, url, jdbc-url, sslmode or lease',
+      'set a custom variable; FIELD is username, password, host, port, database, url, jdbc-url, sslmode or lease',
   },
   target: {
     value: 'URL',
@@ -42,12 +42,12 @@ export const jobOptions = {
   'file': {
     value: 'KIND',
     choices: ['pgpass', 'pg-service', 'my.cnf', 'json'],
-    description: 'pass the credential in a 0600 file instead of variables; it is deleted when the program ends',
+    description: 'pass the credential in a 0600 file instead of variables; it is deleted when the program exits',
   },
-  'prove': { description: 'afterwards, check in the database that the login is refused and no session is left' },
+  'prove': { description: 'afterwards, verify that the database rejects the user and no session is left' },
   'prove-at': {
     value: 'URL',
-    description: 'with --prove: check at this address, if --target is a connection pooler or a tunnel',
+    description: 'with --prove: verify at this address, if --target is a connection pooler or a tunnel',
   },
 } as const;
 
@@ -59,14 +59,14 @@ export function secondsOf(option: string, text: string, least = 0): number {
 /** A path segment, so that no role or mount names something else, and no token: messages name roles. @throws QuorateError `usage`. */
 export function checkRole(role: string): string {
   if (/^[A-Za-z0-9_][A-Za-z0-9_.-]*$/.test(role) && !isTokenLike(role)) return role;
-  throw new QuorateError('usage', 'the name of a role consists of letters, digits, dots, - and _');
+  throw new QuorateError('usage', 'a role name may contain only letters, digits, dots, - and _');
 }
 
 /** A lease's id, and nothing else that may be secret: messages name leases. @throws QuorateError `usage`. */
 export function checkLease(id: string): string {
   const [, mount] = /^(.+)\/creds\/[A-Za-z0-9_.-]+\/[A-Za-z0-9_.-]+$/.exec(id) ?? [];
   if (mount !== undefined && isMount(mount)) return id;
-  throw new QuorateError('usage', 'that is not the id of a lease, such as database/creds/app-read/Q0ur8tE');
+  throw new QuorateError('usage', 'invalid lease ID; expected one such as database/creds/app-read/Q0ur8tE');
 }
 
 /** Servers take nearly anything in the path of a mount, blanks and letters of all languages too. */
@@ -79,7 +79,7 @@ function isMount(path: string): boolean {
 /** @throws QuorateError `usage`. */
 export function checkMount(mount = 'database'): string {
   if (isMount(mount)) return mount;
-  throw new QuorateError('usage', '--mount is a path such as database or team/database');
+  throw new QuorateError('usage', '--mount must be a path such as database or team/database');
 }
 
 /** Undefined where neither presets nor names were given: the database's own kind decides. @throws QuorateError `usage`. */
@@ -97,7 +97,7 @@ export async function namedMapping(values: {
     const source = SOURCES.find((known) => known === field);
     if (name === undefined || source === undefined) {
       throw new QuorateError('usage', '--env takes NAME=FIELD, such as PGUSER=username', {
-        hint: `A field is one of ${SOURCES.join(', ')}.`,
+        hint: `Use one of these fields: ${SOURCES.join(', ')}.`,
       });
     }
     mapping[name] = source;

@@ -30,7 +30,7 @@ export async function prepareDatabase(
   const descriptor = parseDescriptor(options);
   const mapping = await namedMapping(options);
   if (file !== undefined && mapping !== undefined) {
-    context.output.warn(`--preset and --env have no effect with --file: ${role} is passed in the file alone`);
+    context.output.warn(`--preset and --env have no effect with --file: the credential for ${role} is passed only in the file`);
   }
   if (file === 'my.cnf') await refuseHomeOptions(context.env, context.cwd);
   const proveAt = await parseProofTarget(context, options);
@@ -67,7 +67,7 @@ function parseDescriptor({ fd, file }: DatabaseOptions): number | undefined {
   if (fd === undefined) return undefined;
   const number = Number(fd);
   if (!Number.isInteger(number) || number < 3 || number > 9)
-    throw new QuorateError('usage', '--fd is a number from 3 to 9');
+    throw new QuorateError('usage', '--fd must be a number from 3 to 9');
   if (file !== undefined) throw new QuorateError('usage', '--fd and --file cannot be combined');
   return number;
 }

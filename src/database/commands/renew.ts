@@ -9,14 +9,14 @@ import { checkLease, secondsOf } from './options.ts';
 
 /** `quorate db renew LEASE...`: lengthens leases, as far as their maximum goes. */
 export const command = defineCommand({
-  arguments: [{ name: 'LEASE', variadic: true, description: 'a lease id, as printed by quorate db creds' }],
+  arguments: [{ name: 'LEASE', variadic: true, description: 'a lease ID, as printed by quorate db creds' }],
   options: {
     by: { value: 'TIME', description: 'new TTL, counted from now (default: the original TTL)' },
     ...clusterOptions,
     ...loginOption,
   },
   examples: [
-    { command: 'quorate db renew database/creds/app-read/Q0ur8tE --by 30m', text: 'exit 2 if it has expired' },
+    { command: 'quorate db renew database/creds/app-read/Q0ur8tE --by 30m', text: 'exit 2 if the lease has expired' },
   ],
   async run(context, values, ids) {
     const by = secondsOf('by', values.by ?? '0s');

@@ -28,13 +28,13 @@ interface Row extends EndedKey {
 }
 
 function shown({ lease, at, unknown }: Row): readonly string[] {
-  if (lease === null) return ['of a crashed job', `its token was revoked at ${at}, and the credential ends with it`];
-  return [lease, unknown === true ? 'unknown to the server: it has ended, or its id is another' : `revoked at ${at}`];
+  if (lease === null) return ["a crashed job's lease", `its token was revoked at ${at}, which also revokes the credential`];
+  return [lease, unknown === true ? 'not found on the server: expired, already revoked, or wrong ID' : `revoked at ${at}`];
 }
 
 /** `quorate db revoke LEASE...`: waits for the database's own answer, and sees that the server knows the lease no more. */
 export const command = defineCommand({
-  arguments: [{ name: 'LEASE', optional: true, variadic: true, description: 'the id of a lease' }],
+  arguments: [{ name: 'LEASE', optional: true, variadic: true, description: 'a lease ID' }],
   options,
   examples: [
     {
@@ -43,14 +43,14 @@ export const command = defineCommand({
     },
     {
       command: 'quorate db revoke --role app-read --idempotency-key "$GITHUB_RUN_ID-$GITHUB_JOB-2"',
-      text: 'the credential that quorate db creds created for this key',
+      text: 'revokes the credential that quorate db creds issued for this key',
     },
   ],
   async run(context, values, ids) {
     const seconds = secondsOf('timeout', values.timeout ?? '1m');
     const named = keyOf(values);
     if ((named === undefined) === (ids.length === 0)) {
-      throw new QuorateError('usage', 'give lease ids, or --role with --idempotency-key');
+      throw new QuorateError('usage', 'specify either lease IDs, or --role with --idempotency-key');
     }
     ids.forEach(checkLease);
     const { session: caller } = await logIn(context, values, { unchecked: true });

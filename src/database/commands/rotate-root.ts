@@ -19,27 +19,27 @@ const options = {
   ...roleOptions,
   'second-admin': {
     value: 'NAME',
-    description: 'another database administrator, who can set a new password if this one is lost',
+    description: 'another database administrator, who can reset the password if it is lost',
   },
-  'second-admin-password-file': { value: 'FILE', description: 'a 0600 file with their password (default: ask)' },
+  'second-admin-password-file': { value: 'FILE', description: "a 0600 file with the second administrator's password (default: ask)" },
   'old-password-file': {
     value: 'FILE',
-    description: 'the current password, if you know it: checks that it no longer works afterwards',
+    description: 'a file with the current password, to verify that it stops working',
   },
   'role': { value: 'ROLE', description: 'role of the test credential (default: the first allowed role)' },
   ...targetOption,
   'setup': {
     value: 'FILE',
     repeat: true,
-    description: 'setup files of this and other servers, to check that no other one uses the same account',
+    description: 'setup files of this and other servers, to check that the account is not shared',
   },
   'other-database': {
     value: 'MOUNT/NAME',
     repeat: true,
-    description: 'a connection that uses an account of this name on another database server',
+    description: 'a connection whose account has the same name but is on another database server',
   },
-  'accept-sessions': { description: 'continue even if others are logged in with the account' },
-  'repair': { description: 'if the password turns out to be lost, set a new one without asking' },
+  'accept-sessions': { description: 'continue even if the account has other open sessions' },
+  'repair': { description: 'if the password is lost, reset it without asking' },
   'yes': { description: 'rotate without asking' },
   'timeout': { value: 'TIME', description: 'how long to wait if the database becomes unreachable (default: 1m)' },
   ...clusterOptions,
@@ -54,7 +54,7 @@ export const command = defineCommand({
   examples: [
     {
       command: 'quorate db rotate-root app --second-admin dba --old-password-file admin.password',
-      text: "asks for dba's password; checks that the old one no longer works",
+      text: "asks for dba's password; verifies that the old password no longer works",
     },
     {
       command: 'quorate db rotate-root app --second-admin dba --second-admin-password-file dba --yes --repair',
@@ -68,7 +68,7 @@ export const command = defineCommand({
     const user = values['second-admin'];
     if (user === undefined) {
       throw new QuorateError('usage', 'the rotation needs a second database administrator', {
-        hint: 'Give one with --second-admin. If the new password is lost on its way to the server, only another administrator can set a new one.',
+        hint: 'Name one with --second-admin. If the server fails to store the new password, only another administrator can reset it.',
       });
     }
     const { session: caller } = await logIn(context, values, { unchecked: true });
@@ -86,7 +86,7 @@ export const command = defineCommand({
       const hiding = hidePasswords(connection);
       if (hiding !== undefined) {
         context.output.warn(
-          `the database is told the new password in clear, and may write it into its log. To prevent that, first run: ${hiding}`,
+          `the database receives the new password in plaintext and may log it. To prevent that, first run: ${hiding}`,
         );
       }
       const role = await roleFor(context, caller, values, connection);
@@ -98,7 +98,7 @@ export const command = defineCommand({
           ? undefined
           : { databases, target, password: keep(await readPassword(context, oldFile, OLD)) };
       const file = values['second-admin-password-file'];
-      const question = { question: `Password of ${user}`, instead: '--second-admin-password-file' };
+      const question = { question: `Password for ${user}`, instead: '--second-admin-password-file' };
       const password = keep(await readPassword(context, file, question));
       const second = await openSecondAdmin(databases, { target, user, password, account: connection.username });
       try {
@@ -128,7 +128,7 @@ function refuseWithoutPassword({ name, username, settings }: Connection): void {
   throw new QuorateError(
     'database-account-unfit',
     `${username} has no password to rotate: the connection ${name} logs in with ${type}`,
-    { hint: 'There is nothing to do: its identity service rotates its credentials.' },
+    { hint: "No action is needed: the cloud identity service rotates this account's credentials." },
   );
 }
 
@@ -143,7 +143,7 @@ async function refuseNeighbours(
   await refuseShared(connection, [...found, ...described], values['other-database'] ?? []);
   if (unseen.length === 0) return;
   context.output.warn(
-    `this login may not read ${unseen.join(', ')}: connections there that also use ${connection.username} would be locked out`,
+    `this token may not read ${unseen.join(', ')}: connections there that also use ${connection.username} would be locked out`,
   );
 }
 
@@ -171,14 +171,14 @@ async function readSetups(context: Context, files: readonly string[], connection
   return { described, ca: own };
 }
 
-const OLD = { question: 'The password that is live now', instead: '--old-password-file' };
+const OLD = { question: 'Current password', instead: '--old-password-file' };
 
 async function roleFor(context: Context, caller: Caller, { role }: Values, connection: Connection): Promise<string> {
   if (role !== undefined) return checkRole(role);
   const found = await findRole(caller, connection, context.signal);
   if (found !== undefined) return found;
-  throw new QuorateError('usage', `the connection ${connection.name} has no role to create a test credential of`, {
-    hint: 'Give one with --role.',
+  throw new QuorateError('usage', `the connection ${connection.name} has no role from which to issue a test credential`, {
+    hint: 'Name a role with --role.',
   });
 }
 
@@ -194,13 +194,13 @@ async function agreeRepair(context: Context, values: Values, { username, name }:
   }
   context.output.say(`The password of ${username} is lost. The second administrator can set a new one,`);
   context.output.say('which is sent to the server and never shown.');
-  await context.prompts.typed(`To do this, type the name of the connection (${name})`, name, { instead: '--repair' });
+  await context.prompts.typed(`To continue, type the connection's name (${name})`, name, { instead: '--repair' });
 }
 
 function lines({ output: { paint } }: Context, { account, outcome, proof }: Rotated): readonly string[] {
   const old = {
-    'refused': `the old password is refused`,
-    'refused-before': 'the old password that you gave did not work before either',
+    'refused': `the old password is rejected`,
+    'refused-before': 'the old password you gave was already invalid',
     'not-given': 'no old password was given to check',
   }[proof.oldPassword];
   return [
@@ -209,7 +209,7 @@ function lines({ output: { paint } }: Context, { account, outcome, proof }: Rota
         ? `${account} has a password that only the server knows.`
         : `${account} has a new password that only the server knows.`,
     ),
-    `Checked: the server logs in with it, and has created and revoked a credential; ${old}.`,
+    `Verified: the server can log in with it, and issued and revoked a credential; ${old}.`,
   ];
 }
 
@@ -222,9 +222,9 @@ function checkPasswordLasts({ name, username, target }: Pick<Connection, 'name' 
   if (target?.engine !== 'redis') return;
   throw new QuorateError(
     'database-account-unfit',
-    `Redis and Valkey forget a new password of ${username} when they restart, and the server would be locked out`,
+    `cannot rotate ${username}: Redis and Valkey revert to the old password on restart, which would lock out the server`,
     {
-      hint: `Change it where the database stores its users, and in the setup's password file. Then run quorate db setup FILE --new-password to update the connection ${name}.`,
+      hint: `Change the password where the database stores its users, and in the setup's password file. Then run quorate db setup FILE --new-password to update the connection ${name}.`,
     },
   );
 }

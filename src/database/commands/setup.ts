@@ -18,10 +18,10 @@ import { loadDatabaseDrivers } from '../drivers/load.ts';
 
 /** `quorate db setup FILE`: makes the server's database engine what a reviewed file says, or tells how it differs. */
 export const command = defineCommand({
-  arguments: [{ name: 'FILE', description: 'the setup file: connection, roles and logins' }],
+  arguments: [{ name: 'FILE', description: 'the setup file: connection, database roles and auth roles' }],
   options: {
     'check': { description: 'only compare; exit 5 if the server differs from the file' },
-    'yes': { description: 'make the changes without asking' },
+    'yes': { description: 'apply the changes without asking' },
     'account-sql': { description: "only print the SQL that creates the connection's database account" },
     'new-password': { description: "write the admin's password again, even if the connection exists" },
     'skip-account-check': {
@@ -31,11 +31,11 @@ export const command = defineCommand({
     ...loginOption,
   },
   examples: [
-    { command: 'quorate db setup app.yaml --account-sql', text: 'prints what a database administrator runs first' },
+    { command: 'quorate db setup app.yaml --account-sql', text: 'prints the SQL that a database administrator must run first' },
     { command: 'quorate db setup app.yaml', text: 'shows what would change, asks, and applies it' },
     {
       command: 'quorate db setup app.yaml --check',
-      text: 'for a nightly job: exit 5 if somebody has changed something',
+      text: 'for a nightly job: exit 5 if the server has drifted from the file',
     },
   ],
   async run(context, values, [file = '']) {
@@ -51,7 +51,7 @@ export const command = defineCommand({
     await refuseForeignPolicies(session, setup, changes, context.signal);
     const fresh = changes.some(({ resource, state }) => resource.kind === 'connection' && state === 'new');
     if (fresh) await checkPlugin(session, setup, context.signal);
-    const leftovers = await lookForLeftovers(context, 'logins and roles', () =>
+    const leftovers = await lookForLeftovers(context, 'auth roles and database roles', () =>
       findLeftovers(session, setup, context.signal),
     );
     // Before the changes are listed, which can fill screens.
@@ -91,7 +91,7 @@ async function look(context: Context, { setup, ca }: LoadedSetup, password: Secr
     .catch((error: unknown) => {
       if (isQuorateError(error, 'database-denied')) {
         throw new QuorateError('database-denied', `the account ${setup.connection.admin}: ${error.message}`, {
-          hint: `Create it with the SQL that --account-sql prints. If it is there, is its password that in ${setup.connection['admin-password-file']}?`,
+          hint: `Create the account with the SQL that --account-sql prints. If it exists, check the password in ${setup.connection['admin-password-file']}.`,
         });
       }
       if (!isQuorateError(error, 'database-unreachable')) throw error;
@@ -99,7 +99,7 @@ async function look(context: Context, { setup, ca }: LoadedSetup, password: Secr
         'database-unreachable',
         `cannot check the account ${setup.connection.admin}: ${error.message}`,
         {
-          hint: `${error.hint ?? ''} If this machine cannot reach the database, use --skip-account-check, once you know that the account is not the only superuser.`.trim(),
+          hint: `${error.hint ?? ''} If this machine cannot reach the database, make sure that the account is not the only superuser, then use --skip-account-check.`.trim(),
         },
       );
     });

@@ -43,7 +43,7 @@ export async function examineRole(request: ExamineRequest): Promise<Examined> {
   ];
   const hiding = hidePasswords(connection);
   if (hiding !== undefined) {
-    const text = 'the database is told the passwords of its users in clear, and may write them into its log';
+    const text = "the database receives new users' passwords in plaintext and may log them";
     findings.push(warning('password-log', text, hiding));
   }
   // Before anything is made: an administrator's password may be mistyped.
@@ -105,17 +105,17 @@ async function enter(
 ): Promise<DatabaseSession | undefined> {
   try {
     const session = await databases.open(target, username, password);
-    findings.push(ok('login', 'it can log in to the database'));
+    findings.push(ok('login', 'the test user can log in to the database'));
     return session;
   } catch (error) {
     if (!isQuorateError(error)) throw error;
     if (error.code === 'database-denied' && demandsCertificate(live.creation)) {
-      const text = 'its users need a client certificate, and quorate has none: the rest was not checked';
-      findings.push(warning('login', text, 'Programs take theirs from ssl-cert and ssl-key in ~/.my.cnf.'));
+      const text = "the role's users need a client certificate, and quorate has none: skipped the remaining checks";
+      findings.push(warning('login', text, 'For programs, set ssl-cert and ssl-key in ~/.my.cnf.'));
       return undefined;
     }
     const fix =
-      `${error.hint ?? ''} If this machine reaches the database at another address, give that with --target.`.trim();
+      `${error.hint ?? ''} If this machine reaches the database at another address, pass it with --target.`.trim();
     findings.push(fault('login', error.message, fix));
     return undefined;
   }
@@ -148,7 +148,7 @@ async function examineServer(
       } catch (error) {
         if (!isQuorateError(error, 'database-denied') && !isQuorateError(error, 'database-failed')) throw error;
         findings.push(
-          warning('unseen', `${what} could not be checked: ${error.message}`, 'Give an administrator with --admin.'),
+          warning('unseen', `${what} could not be checked: ${error.message}`, 'Name a database administrator with --admin.'),
         );
       }
     }
@@ -164,10 +164,10 @@ const ENDING: Readonly<Record<Engine, string>> = {
     "The revocation statements need SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = '{{name}}' before DROP ROLE, like those of quorate db setup.",
   mysql:
     "In MariaDB, the revocation statements need KILL HARD CONNECTION USER '{{name}}'@'%', like those of quorate db setup. In MySQL, the connection's account also needs CONNECTION_ADMIN: see quorate db setup FILE --account-sql.",
-  redis: 'Does this version of the database end the sessions of a deleted user?',
+  redis: "Check whether this database version closes a deleted user's sessions.",
   // Observed on MongoDB 8.0: sessions and logins alike.
   mongodb:
-    'A mongos other than the one that the Vault server uses accepts it for up to 30 s longer: lower userCacheInvalidationIntervalSecs there, or use the same one.',
+    'Another mongos accepts a dropped user for up to 30 s: lower its userCacheInvalidationIntervalSecs, or use the same mongos as the Vault server.',
 };
 
 interface Ending {
@@ -185,23 +185,23 @@ async function end(
   const witness = await openWitness(databases, target, credential);
   try {
     const { tries } = await revoke(caller, credential.lease.id, { timeoutMs: REVOKE_TIMEOUT });
-    findings.push(ok('revoke', tries === 1 ? 'the lease is gone' : `the lease is gone, after ${tries} attempts`));
+    findings.push(ok('revoke', tries === 1 ? 'the lease is revoked' : `the lease is revoked, after ${tries} attempts`));
   } catch (error) {
     if (!isQuorateError(error, 'lease-unrevoked')) throw error;
     findings.push(
-      fault('revoke', error.message, `${error.hint ?? ''} Do the revocation statements match what the role creates?`),
+      fault('revoke', error.message, `${error.hint ?? ''} Check that the role's revocation statements undo its creation statements.`),
     );
   }
   const { login, session } = await witness.ask();
   if (login === 'accepted') {
-    findings.push(fault('gone', 'the login still works', 'The revocation statements have to drop the user.'));
+    findings.push(fault('gone', 'the revoked user can still log in', "Make the role's revocation statements drop the user."));
   } else if (login === 'unknown' && hasEntered) {
-    findings.push(warning('gone', 'it is not known whether the database refuses the login', 'Try again.'));
+    findings.push(warning('gone', 'could not determine whether the database rejects the revoked user', 'Try again.'));
   } else if (hasEntered) {
-    findings.push(ok('gone', 'the database refuses the login'));
+    findings.push(ok('gone', 'the database rejects the revoked user'));
   }
   if (session === 'open') {
-    findings.push(fault('session', 'a session that was open stays open after the revocation', ENDING[target.engine]));
+    findings.push(fault('session', 'an existing session stays open after the revocation', ENDING[target.engine]));
   }
 }
 
@@ -236,7 +236,7 @@ async function lookForLeftovers(
     findings.push(
       warning(
         'lease',
-        'this login may not list leases, so stuck leases and orphaned users were not checked',
+        'this token may not list leases, so overdue leases and orphaned users were not checked',
         error.hint,
       ),
     );
@@ -251,8 +251,8 @@ async function lookForLeftovers(
         'user',
         'users without a lease were not checked',
         admin === undefined && (engine === 'mysql' || namesOf(connection, engine) !== undefined)
-          ? 'Give a database administrator with --admin, who may see its users.'
-          : 'The user names of this connection do not contain the time of creation: quorate db setup sets a template that does.',
+          ? 'Use --admin to name a database administrator who can list users.'
+          : "This connection's user names contain no creation time. Run quorate db setup to set a username template that does.",
       ),
     );
     return [];

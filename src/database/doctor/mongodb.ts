@@ -3,7 +3,7 @@ import { fault, type Finding, warning } from '../../core/finding.ts';
 import { listSessions, readPrivileges } from '../mongodb-accounts.ts';
 import { asExpected, type Expectation, notExpected } from './rights.ts';
 
-const FIX = 'Check the roles in its creation statement:';
+const FIX = "Check the roles in the creation statement:";
 
 /** What the role should and should not be able to do in `database`, against the rights that MongoDB counts. */
 export async function examineDocuments(
@@ -16,31 +16,31 @@ export async function examineDocuments(
   const findings: Finding[] = [];
   const isGiver = ['createUser', 'grantRole', 'changePassword'].some((one) => may(one, database) || may(one, 'admin'));
   for (const [isHeld, power] of [
-    [hasCluster, 'rights on the whole server'],
-    [isGiver, 'rights over users'],
+    [hasCluster, 'server-wide privileges'],
+    [isGiver, 'user administration privileges'],
   ] as const) {
     if (isHeld)
-      findings.push(fault('power', `it has ${power}, which no job needs`, `${FIX} one of them allows too much.`));
+      findings.push(fault('power', `the role has ${power}, which no job needs`, `${FIX} remove the one that grants this.`));
   }
   const others = databases.filter((one) => one !== database).map((one) => (one === '*' ? 'every database' : one));
   if (others.length > 0) {
     findings.push(
-      warning('other-database', `it also has access to ${others.join(', ')}`, `${FIX} does a job need that?`),
+      warning('other-database', `the role also has access to ${others.join(', ')}`, `${FIX} remove access that no job needs.`),
     );
   }
   const can = `${reads ? 'reads' : 'does not read'}, ${writes ? 'writes' : 'does not write'} and ${changes ? 'administers' : 'does not administer'} ${database}`;
   if (expectation === undefined) return [...findings, notExpected(can)];
-  if (!reads) findings.push(fault('read', 'it should read, but cannot', `${FIX} read is missing.`));
+  if (!reads) findings.push(fault('read', 'the role should be able to read, but cannot', `${FIX} add read.`));
   if (expectation === 'read-only' && writes)
-    findings.push(fault('write', 'it should only read, but can write', `${FIX} read is enough.`));
+    findings.push(fault('write', 'the role should be read-only, but can write', `${FIX} grant only read.`));
   if (expectation !== 'read-only' && !writes)
-    findings.push(fault('write', 'it should write, but cannot', `${FIX} readWrite is missing.`));
+    findings.push(fault('write', 'the role should be able to write, but cannot', `${FIX} add readWrite.`));
   if (expectation !== 'migration' && changes)
     findings.push(
-      fault('ddl', 'it is not a migration role, but administers the database', `${FIX} dbAdmin is too much.`),
+      fault('ddl', 'the role can administer the database, but is not a migration role', `${FIX} remove dbAdmin.`),
     );
   if (expectation === 'migration' && !changes)
-    findings.push(fault('ddl', 'it should migrate, but cannot change collections', `${FIX} dbAdmin is missing.`));
+    findings.push(fault('ddl', 'the migration role cannot change collections', `${FIX} add dbAdmin.`));
   return findings.length > 0 ? findings : [asExpected(expectation, can)];
 }
 

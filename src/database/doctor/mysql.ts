@@ -36,11 +36,11 @@ async function otherDatabases(session: DatabaseSession): Promise<readonly Findin
     const source = parts.map((part) => (part === '_' ? '.' : part === '%' ? '.*' : literal(part)));
     const pattern = new RegExp(`^${source.join('')}$`, 'is');
     const others = there.map((one) => String(one['name'])).filter((name) => name !== given && pattern.test(name));
-    const fix = `In the GRANT of the role's statements write ${given.replaceAll(/(?<!\\)[_%]/g, '\\$&')}, as quorate db setup does.`;
+    const fix = `In the role's GRANT statements, write ${given.replaceAll(/(?<!\\)[_%]/g, '\\$&')}, as quorate db setup does.`;
     if (others.length === 0) {
-      return [warning('other-database', `its rights on ${given} include every database with a similar name`, fix)];
+      return [warning('other-database', `the role's privileges on ${given} also apply to any database whose name matches that pattern`, fix)];
     }
-    return [fault('other-database', `its rights on ${given} include ${others.join(', ')}`, fix)];
+    return [fault('other-database', `the role's privileges on ${given} also apply to ${others.join(', ')}`, fix)];
   });
 }
 
@@ -66,20 +66,20 @@ async function brokenObjects(
   );
   if (!isAdmin && keepsDefiners && rows.some((row) => pattern?.regexp.test(nameOf(String(row['definer']))))) {
     const text =
-      'some views, routines, triggers or events have the user of a job as definer, whose state only an administrator may see';
-    return [warning('unseen', text, 'Give an administrator with --admin.')];
+      "a job's user is the definer of some views, routines, triggers or events; only an administrator can check that user's state";
+    return [warning('unseen', text, 'Name a database administrator with --admin.')];
   }
   return rows.flatMap((row) => {
     const definer = String(row['definer']);
     const name = nameOf(definer);
     const about = namedCheck('definer', `${String(row['place'])}.${String(row['name'])}`);
     const kind = String(row['kind']);
-    const fix = `Create the ${kind} again with a permanent DEFINER, or with SQL SECURITY INVOKER.`;
+    const fix = `Recreate the ${kind} with a permanent DEFINER, or with SQL SECURITY INVOKER.`;
     if (isAdmin && definer.includes('@') && !known.has(definer)) {
       return [
         fault(
           about,
-          `the ${kind} runs with the rights of ${definer}, a user that no longer exists: it fails for everybody`,
+          `the ${kind} fails for all users, because its definer ${definer} no longer exists`,
           fix,
         ),
       ];
@@ -88,7 +88,7 @@ async function brokenObjects(
     return [
       fault(
         about,
-        `the ${kind} runs with the rights of ${name}, the user of a job: it will fail once that user is dropped`,
+        `the ${kind} will fail once its definer ${name}, a job's temporary user, is dropped`,
         fix,
       ),
     ];
@@ -101,7 +101,7 @@ async function sessionsWithoutUser(admin: DatabaseSession): Promise<readonly Fin
        AND user NOT IN ('system user', 'event_scheduler', 'unauthenticated user') ORDER BY 1`,
   );
   const ids = rows.map((row) => String(row['id']));
-  return openSessions(ids, 'As an administrator: KILL each.');
+  return openSessions(ids, 'As an administrator, run KILL for each session.');
 }
 
 interface Made {
@@ -120,7 +120,7 @@ export async function leaveOwnView(request: ExamineRequest, own: Probe, findings
   if (request.expectation !== 'migration' || schema === undefined) return;
   if (keepsDefiners(live.revocation)) {
     // To try it would leave a user behind.
-    findings.push(ok('definer', 'its user is kept, but locked, while a view, trigger, routine or event needs it'));
+    findings.push(ok('definer', 'a revoked user is locked instead of dropped while it is the definer of a view, trigger, routine or event'));
     return;
   }
   const quote = quoting('mysql');
@@ -149,11 +149,11 @@ export async function leaveOwnView(request: ExamineRequest, own: Probe, findings
         broken.length === 0
           ? ok(
               'definer',
-              `every ${made.map(({ kind }) => kind).join(' and ')} that it creates still works once it is gone`,
+              `every ${made.map(({ kind }) => kind).join(' and ')} that a user creates still works after the user is revoked`,
             )
           : warning(
               'definer',
-              `every ${broken.join(' and ')} that it creates fails for everybody once it is gone`,
+              `every ${broken.join(' and ')} that a user creates fails after the user is revoked`,
               FIX,
             ),
       );
@@ -167,4 +167,4 @@ export async function leaveOwnView(request: ExamineRequest, own: Probe, findings
 }
 
 const FIX =
-  'Roles of quorate db setup keep such a user, but lock it. Or use a permanent DEFINER, or SQL SECURITY INVOKER, in migrations.';
+  'Use a role from quorate db setup, which locks such users instead of dropping them. Or use a permanent DEFINER or SQL SECURITY INVOKER in migrations.';

@@ -140,13 +140,13 @@ export function judgeOrphans(orphans: readonly MadeUser[], { name }: Connection)
     const about = namedCheck('user', one.name);
     const since = new Date(one.made * 1000).toISOString();
     const state = one.hasSession
-      ? ', and somebody is logged in as it'
+      ? ', and has an open session'
       : one.canLogIn
         ? ''
-        : ', and it can no longer log in';
-    const text = `it has no lease on this server, was created ${since}${state}`;
+        : ', and can no longer log in';
+    const text = `the user has no lease on this server; it was created ${since}${state}`;
     const fix =
-      'Check that no other Vault server with a connection of this name created it. Then quorate db doctor --admin NAME offers to drop it, in a terminal.';
+      'Check that no other Vault server with a connection of this name created the user. To drop it, run quorate db doctor --admin NAME in a terminal.';
     return one.canLogIn ? fault(about, text, fix) : warning(about, text, fix);
   });
 }

@@ -24,7 +24,7 @@ export function postgresqlChecks(check: ServerCheck): ServerChecks {
     'other databases': () => otherDatabases(check),
     'users that cannot be revoked': () => blockedUsers(check),
     'sessions of dropped users': () => sessionsWithoutUser(session),
-    'who can read new tables': () => (migrates ? blindReaders(session) : blindSpots(session)),
+    'access to new tables': () => (migrates ? blindReaders(session) : blindSpots(session)),
   };
 }
 
@@ -53,7 +53,7 @@ async function otherDatabases({ session, openOther }: ServerCheck): Promise<read
       findings.push(
         warning(
           namedCheck('other-database', name),
-          `it can create tables there too, in the schema ${schema}: the server cannot revoke a user that does`,
+          `the role can also create tables in schema ${schema} of that database; a user that does so cannot be revoked`,
           `In ${name}: REVOKE CREATE ON SCHEMA ${quote(schema)} FROM PUBLIC; or REVOKE CONNECT ON DATABASE ${quote(name)} FROM PUBLIC.`,
         ),
       );
@@ -78,11 +78,11 @@ async function blockedUsers({ session, pattern }: ServerCheck): Promise<readonly
     .map((row) => {
       const [name, place] = [String(row['name']), String(row['place'])];
       const things = counted(Number(row['things']), 'object', 'objects');
-      const has = row['owns'] === true ? `owns ${things}` : `has rights on ${things}`;
+      const has = row['owns'] === true ? `owns ${things}` : `has privileges on ${things}`;
       return fault(
         namedCheck('blocked-user', name),
-        `it ${has} in the database ${place}: the server cannot revoke it`,
-        `In ${place}: REASSIGN OWNED BY ${quote(name)} TO the owner of its tables; DROP OWNED BY ${quote(name)}. Then quorate db revoke its lease.`,
+        `the user cannot be revoked, because it ${has} in the database ${place}`,
+        `In ${place}: REASSIGN OWNED BY ${quote(name)} TO the tables' new owner; DROP OWNED BY ${quote(name)}. Then revoke the lease with quorate db revoke.`,
       );
     });
 }
@@ -93,7 +93,7 @@ async function sessionsWithoutUser(session: DatabaseSession): Promise<readonly F
   );
   return openSessions(
     rows.map((row) => String(row['id'])),
-    'As an administrator: SELECT pg_terminate_backend(pid) for each. The revocation statements of the role have to end sessions, like those of quorate db setup.',
+    "As an administrator, run SELECT pg_terminate_backend(pid) for each. Make the role's revocation statements terminate sessions, as those of quorate db setup do.",
   );
 }
 
@@ -123,7 +123,7 @@ async function blindSpots(session: DatabaseSession): Promise<readonly Finding[]>
   );
   return rows.map((row) => {
     const [place, owner] = [String(row['place']), String(row['owner'])];
-    const text = `it will not be able to read new tables that ${owner} creates there`;
+    const text = `the role will not be able to read new tables that ${owner} creates in this schema`;
     const { reader } = row;
     const readers = typeof reader === 'string' ? quote(reader) : 'PUBLIC';
     return warning(namedCheck('new-tables', place), text, defaults(owner, place, readers));
@@ -147,7 +147,7 @@ async function blindReaders(session: DatabaseSession): Promise<readonly Finding[
   );
   return rows.map((row) => {
     const [place, reader, owner] = [String(row['place']), String(row['reader']), String(row['owner'])];
-    const text = `${reader} reads tables there, but will not be able to read those that this role creates`;
+    const text = `${reader} can read existing tables in this schema, but not new ones that this role creates`;
     return warning(namedCheck('new-tables', place), text, defaults(owner, place, quote(reader)));
   });
 }
@@ -198,7 +198,7 @@ export async function leaveOwnTable(request: ExamineRequest, own: Probe, finding
     await drop(credential, 'as itself').catch(() => findings.push(leftBehind('table', table)));
     return;
   }
-  findings.push(ok('revocation', 'it also works if the user owns a table, which gets a new owner'));
+  findings.push(ok('revocation', "revocation also works when the user owns a table: the table is reassigned"));
   // Whoever it was handed over to, another credential of the role has a part in.
   const another = await issue(request.caller, request.mount, request.role, { signal: request.signal });
   try {

@@ -19,7 +19,7 @@ interface KeyRights {
 async function tryKeys(session: DatabaseSession): Promise<KeyRights> {
   const key = `quorate-doctor-${randomBytes(6).toString('hex')}`;
   const powers: Readonly<Record<string, readonly [string, ...string[]]>> = {
-    'all that the category @dangerous holds, such as FLUSHALL': ['SWAPDB', '0', '0'],
+    'the @dangerous commands, such as FLUSHALL': ['SWAPDB', '0', '0'],
     "the database's configuration": ['CONFIG GET', 'port'],
     "the database's users": ['ACL USERS'],
   };
@@ -56,21 +56,21 @@ export async function examineKeys(
 ): Promise<readonly Finding[]> {
   const { reads, writes, powers } = await tryKeys(session);
   const findings: Finding[] = powers.map((power) =>
-    fault('power', `it has ${power}, which no job needs`, `${FIX} -@admin and -@dangerous at the end take it away.`),
+    fault('power', `the role has access to ${power}, which no job needs`, `${FIX} append -@admin and -@dangerous.`),
   );
   const can = `${reads ? 'reads' : 'does not read'} and ${writes ? 'writes' : 'does not write'} keys`;
   if (expectation === undefined) return [...findings, notExpected(can)];
-  if (!reads) findings.push(fault('read', 'it should read, but cannot', `${FIX} +@read is missing.`));
+  if (!reads) findings.push(fault('read', 'the role should be able to read, but cannot', `${FIX} add +@read.`));
   if (expectation === 'read-only' && writes) {
-    findings.push(fault('write', 'it should only read, but can write', `${FIX} +@write is too much.`));
+    findings.push(fault('write', 'the role should be read-only, but can write', `${FIX} remove +@write.`));
   }
   if (expectation !== 'read-only' && !writes) {
-    findings.push(fault('write', 'it should write, but cannot', `${FIX} +@write is missing.`));
+    findings.push(fault('write', 'the role should be able to write, but cannot', `${FIX} add +@write.`));
   }
   return findings.length > 0 ? findings : [asExpected(expectation, can)];
 }
 
-const FIX = 'Check the rules in its creation statement:';
+const FIX = 'Check the ACL rules in the creation statement:';
 
 /**
  * The plugins' own names, in capitals: V, the login, the role, 20 letters and digits, and the time (OpenBao 2.7.2, Vault

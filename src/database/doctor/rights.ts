@@ -103,7 +103,7 @@ async function makingInPostgresql(session: DatabaseSession): Promise<Making> {
     rolcreatedb: 'CREATEDB',
     rolreplication: 'REPLICATION',
     rolbypassrls: 'BYPASSRLS',
-    files: "the server's files or programs",
+    files: "access to the database server's files or programs",
   };
   // A superuser is taken for a member of every role.
   const supers = own?.['rolsuper'] !== true && Array.isArray(own?.['supers']) ? own['supers'].map(String) : [];
@@ -150,7 +150,7 @@ async function makingInMysql(
      WHERE is_grantable = 'YES' AND grantee = ${OWN_GRANTEE} LIMIT 1`,
   );
   const powers = [
-    ...rows.map((row) => `${String(row['held'])} on everything`),
+    ...rows.map((row) => `${String(row['held'])} on all databases`),
     ...(grants.length > 0 ? ['GRANT OPTION'] : []),
   ];
   return { makes: [...makes], drops, powers };
@@ -159,9 +159,9 @@ async function makingInMysql(
 const list = (names: readonly string[]): string =>
   `${names.slice(0, 3).join(', ')}${names.length > 3 ? ` and ${names.length - 3} more` : ''}`;
 
-const FIX_WRITE = 'Revoke those rights from the group of the role, or from PUBLIC.';
+const FIX_WRITE = "Revoke those privileges from the role's group, or from PUBLIC.";
 const FIX_MAKE =
-  'Revoke CREATE from it. Before PostgreSQL 15, everybody has it: REVOKE CREATE ON SCHEMA public FROM PUBLIC.';
+  'Revoke CREATE from the role. Before PostgreSQL 15, all users have it: REVOKE CREATE ON SCHEMA public FROM PUBLIC.';
 
 /** What the role should and should not be able to do, against what it can. */
 export function judgeRights(rights: Rights, expectation: Expectation | undefined): readonly Finding[] {
@@ -170,42 +170,42 @@ export function judgeRights(rights: Rights, expectation: Expectation | undefined
   const findings: Finding[] = powers.map((power) =>
     fault(
       'power',
-      `it has ${power}, which no job needs`,
-      "Remove it from the role's group, or from its creation statements.",
+      `the role has ${power}, which no job needs`,
+      "Remove the privilege from the role's group or its creation statements.",
     ),
   );
   if (expectation === undefined) return [...findings, notExpected(can)];
   if (expectation === 'read-only' && reads.length === 0) {
-    findings.push(fault('read', 'it should read, but cannot read any table', 'Grant SELECT to the group of the role.'));
+    findings.push(fault('read', 'the role should be able to read, but cannot read any table', "Grant SELECT to the role's group."));
   }
   if (expectation === 'read-only' && writes.length > 0) {
-    findings.push(fault('write', `it should only read, but can write ${list(writes)}`, FIX_WRITE));
+    findings.push(fault('write', `the role should be read-only, but can write to ${list(writes)}`, FIX_WRITE));
   }
   if (expectation === 'read-write' && writes.length === 0) {
     findings.push(
-      fault('write', 'it should write, but cannot write any table', 'Grant INSERT, UPDATE, DELETE to its group.'),
+      fault('write', 'the role should be able to write, but cannot write to any table', "Grant INSERT, UPDATE, DELETE to the role's group."),
     );
   }
   if (expectation !== 'migration' && (makes.length > 0 || drops)) {
     const where = makes.length === 0 ? 'can drop tables' : `can create tables in ${list(makes)}`;
-    findings.push(fault('ddl', `it is not a migration role, but ${where}`, FIX_MAKE));
+    findings.push(fault('ddl', `the role is not a migration role, but ${where}`, FIX_MAKE));
   }
   if (expectation === 'migration' && makes.length === 0) {
     findings.push(
-      fault('ddl', 'it should migrate, but cannot create tables', 'Grant CREATE on the schema to its group.'),
+      fault('ddl', 'the migration role cannot create tables', "Grant CREATE on the schema to the role's group."),
     );
   }
   return findings.length > 0 ? findings : [asExpected(expectation, can)];
 }
 
 export const asExpected = (expectation: Expectation, can: string): Finding =>
-  ok('rights', `as a ${expectation} role should: it ${can}`);
+  ok('rights', `as expected of a ${expectation} role: it ${can}`);
 
 export const notExpected = (can: string): Finding =>
   warning(
     'rights',
-    `it ${can}; whether it should is not known`,
-    'Say what the role is for, with --setup FILE or --expect.',
+    `the role ${can}; its expected privileges were not specified`,
+    'Specify them with --setup FILE or --expect.',
   );
 
 const count = (names: readonly string[]): string =>

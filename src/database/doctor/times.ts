@@ -22,8 +22,8 @@ export function judgeTimes({ defaultTtl, maxTtl }: RoleTimes, jobLength: number 
     return [
       warning(
         'ttl',
-        'the role has no TTLs of its own: those of the mount apply, by default 32 days',
-        'Set ttl and max-ttl in the setup of the role.',
+        "the role sets no TTLs, so the mount's apply (32 days by default)",
+        'Set ttl and max-ttl for the role in the setup file.',
       ),
     ];
   }
@@ -35,7 +35,7 @@ export function judgeTimes({ defaultTtl, maxTtl }: RoleTimes, jobLength: number 
     findings.push(
       warning(
         'ttl',
-        `a credential is valid for ${showDuration(defaultTtl)}, and a job takes ${job}: a crashed job's credential stays valid`,
+        `the TTL (${showDuration(defaultTtl)}) is longer than a job (${job}): a crashed job's credential stays valid`,
         'Set a shorter ttl: quorate db exec renews the credential for as long as the job runs.',
       ),
     );
@@ -44,12 +44,12 @@ export function judgeTimes({ defaultTtl, maxTtl }: RoleTimes, jobLength: number 
     findings.push(
       fault(
         'max-ttl',
-        `a credential expires after ${showDuration(maxTtl)} at the latest, and a job takes ${job}: it will lose its access`,
+        `the maximum TTL (${showDuration(maxTtl)}) is shorter than a job (${job}): the job will lose its access`,
         'Set a longer max-ttl, or split the job.',
       ),
     );
   }
-  return findings.length === 0 ? [ok('ttl', `${shown}: that is right for a job of ${job}`)] : findings;
+  return findings.length === 0 ? [ok('ttl', `${shown}: suitable for a job of ${job}`)] : findings;
 }
 
 /** About so many leases a second does a server revoke (measured with PostgreSQL on two cores, OpenBao 2.7.2). */
@@ -67,7 +67,7 @@ export function judgeLeases(leases: readonly ListedLease[]): readonly Finding[] 
       fault(
         'lease',
         `${counted(stuck.length, 'lease is', 'leases are')} overdue for revocation, by up to ${longest} (such as ${first.id})`,
-        `Is the database up, and do the revocation statements deal with what users own? quorate db revoke LEASE shows why it fails. If the database is permanently gone: ${serverCli()} lease revoke -force -prefix, and drop the users if it ever comes back.`,
+        `Check that the database is up and that the revocation statements handle owned objects. quorate db revoke LEASE shows the error. If the database is permanently gone: ${serverCli()} lease revoke -force -prefix, and drop the users if it is ever restored.`,
       ),
     );
   }
@@ -84,7 +84,7 @@ export function judgeLeases(leases: readonly ListedLease[]): readonly Finding[] 
     findings.push(
       warning(
         'revocation-rate',
-        `${most} leases end within one minute, and a server revokes about ${REVOKED_PER_SECOND} a second: credentials will stay valid after their leases expire`,
+        `${most} leases expire within one minute, but a server revokes only about ${REVOKED_PER_SECOND} per second: credentials will outlive their leases`,
         'Have jobs revoke their own credentials (quorate db exec does), request fewer, or set a longer ttl.',
       ),
     );
@@ -134,27 +134,27 @@ export function judgeLogins(
   const judged = logins.filter((one) => one === undefined || one.name !== undefined || !isNamed(one));
   const findings = judged.flatMap((login): readonly Finding[] => {
     if (login === undefined) {
-      return [warning('login-ttl', 'this login may not look up its own TTL, and credentials end with the login')];
+      return [warning('login-ttl', "this token may not look up its own TTL; its credentials are revoked when it expires")];
     }
     const about = login.name === undefined ? 'login-ttl' : namedCheck('login-ttl', login.name);
     const life = showDuration(Math.floor(login.seconds === Infinity ? 0 : login.seconds));
     if (jobLength !== undefined && login.seconds + ROUNDING < jobLength) {
-      const text = `the login ends after ${life}, a job takes ${showDuration(jobLength)}, and its credentials end with the login`;
-      return [fault(about, text, 'Set a longer ttl for the login in the setup file, or split the job.')];
+      const text = `the token expires after ${life}, revoking its credentials, but a job takes ${showDuration(jobLength)}`;
+      return [fault(about, text, 'Set a longer ttl under login in the setup file, or split the job.')];
     }
     if (jobLength === undefined && login.seconds + ROUNDING < defaultTtl) {
-      const text = `the login ends after ${life}, and its credentials with it, before the ${showDuration(defaultTtl)} of the role`;
+      const text = `the token expires after ${life}, revoking its credentials before the role's TTL of ${showDuration(defaultTtl)}`;
       return [
         warning(
           about,
           text,
-          'If a job takes longer than that, set a longer ttl for the login. --job-length checks it.',
+          'If jobs take longer than that, set a longer ttl under login in the setup file. Check with --job-length.',
         ),
       ];
     }
     return [];
   });
-  return findings.length > 0 ? findings : [ok('login-ttl', 'no login ends before its credentials')];
+  return findings.length > 0 ? findings : [ok('login-ttl', 'no token expires before its credentials')];
 }
 
 /** The server counts in whole seconds, and some have passed since the login. */

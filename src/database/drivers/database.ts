@@ -112,14 +112,14 @@ export class DatabaseErrors {
 
   notAllowed(): QuorateError {
     return new QuorateError('database-denied', `${this.#in} does not allow this user to run that statement`, {
-      hint: "quorate db setup FILE --account-sql prints the rights that the connection's account needs.",
+      hint: "Run quorate db setup FILE --account-sql to see the privileges that the connection's account needs.",
     });
   }
 
   late(milliseconds: number): QuorateError {
     const limit = (milliseconds / 1000).toString();
     return new QuorateError('database-timeout', `${this.#in} did not finish a statement within ${limit} s`, {
-      hint: 'Is it waiting for the lock of another transaction? Check whether it took effect before you continue.',
+      hint: 'The statement may be waiting for a lock. Check whether it took effect before you continue.',
     });
   }
 
@@ -127,12 +127,12 @@ export class DatabaseErrors {
     return new QuorateError(
       'database-failed',
       `${this.#in} failed with ${code.toString()}`,
-      isReadOnly ? { hint: 'The database is read-only, or a replica: give the primary with --target.' } : {},
+      isReadOnly ? { hint: 'The database is read-only or a replica: pass the primary with --target.' } : {},
     );
   }
 }
 
-export const FULL_HINT = 'All of its connections are in use. Wait until some are closed, or raise the limit.';
+export const FULL_HINT = 'The database has reached its connection limit. Wait for connections to close, or raise the limit.';
 
 /** Makes an identifier of any name, as the database writes it. */
 export const quoting =

@@ -108,7 +108,7 @@ function saysNoTls(error: unknown): boolean {
   return error instanceof Error && error.message.includes('does not support SSL');
 }
 
-const ANY_NAME = 'The user name is different for each job, so pg_hba.conf needs clientcert=verify-ca, not verify-full.';
+const ANY_NAME = 'Each job has a different user name, so pg_hba.conf needs clientcert=verify-ca, not verify-full.';
 
 const errorsOf = (target: DatabaseTarget): DatabaseErrors => new DatabaseErrors('PostgreSQL', target);
 
@@ -124,14 +124,14 @@ function understand(error: unknown, target: DatabaseTarget): QuorateError {
   if (error instanceof Error && error.message.includes('valid client certificate')) {
     const { host, port } = target;
     return new QuorateError('database-unreachable', `PostgreSQL at ${host}:${port} requires a client certificate`, {
-      hint: `Set PGSSLCERT and PGSSLKEY, which programs read too. ${ANY_NAME}`,
+      hint: `Set PGSSLCERT and PGSSLKEY, which libpq programs also read. ${ANY_NAME}`,
     });
   }
   return errors.refused(
     code,
     target.clientCertificate === undefined
-      ? 'Is the credential still valid, and does pg_hba.conf let this machine in?'
-      : `Is the credential still valid? ${ANY_NAME}`,
+      ? 'Check that the credential is still valid, and that pg_hba.conf allows this machine.'
+      : `Check that the credential is still valid. ${ANY_NAME}`,
   );
 }
 

@@ -106,7 +106,7 @@ function understand(error: unknown, errors: DatabaseErrors): QuorateError {
     return errors.unreachable(code ?? (error as { readonly code?: unknown }).code, reachHint(error));
   }
   if (DENIED.has(code)) {
-    const hint = 'Is the credential still valid? Users that were not saved are lost when the database restarts.';
+    const hint = 'Check that the credential is still valid. Unsaved users are lost when the database restarts.';
     return errors.refused(code, hint);
   }
   return errors.failed(code);

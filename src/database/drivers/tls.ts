@@ -53,7 +53,7 @@ export const isMisnamed = (error: unknown): boolean =>
 
 export function reachHint(error: unknown): string {
   if (isUntrusted(error))
-    return 'Give a PEM file with the authority that issued its certificate: ca in the setup file, --database-ca FILE elsewhere.';
-  if (isMisnamed(error)) return 'Its certificate is for another name: use that name in --target.';
-  return 'Is it running, and are address and TLS mode right?';
+    return "Provide the database's CA certificate in PEM format: ca in the setup file, or --database-ca FILE for other commands.";
+  if (isMisnamed(error)) return "The database's certificate is for a different host name: use that name in --target.";
+  return 'Check that the database is running, and that the address and TLS mode are correct.';
 }

@@ -50,14 +50,14 @@ export async function refuseHomeOptions(env: Readonly<Record<string, string | un
   const text = await readFile(resolve(cwd, home, '.my.cnf'), 'utf8').catch((error: unknown) => {
     const { code } = error as { readonly code?: unknown };
     if (code === 'ENOENT' || code === 'ENOTDIR') return '';
-    throw rival('cannot be read to check that');
+    throw rival('cannot be read to check for conflicts');
   });
   if (text.split('\n').some(decides)) throw rival('sets user, host or TLS options');
 }
 
 function rival(what: string): QuorateError {
-  return new QuorateError('environment-hostile', `~/.my.cnf overrides the file of the job, and ${what}`, {
-    hint: 'Move it away, or run quorate with another HOME.',
+  return new QuorateError('environment-hostile', `~/.my.cnf takes precedence over the job's option file, and ${what}`, {
+    hint: 'Rename ~/.my.cnf, or run quorate with a different HOME.',
   });
 }
 

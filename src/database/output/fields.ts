@@ -210,8 +210,8 @@ function prismaUrl(fields: Fields, target: DatabaseTarget): string {
   const authority = (name: string): string => (caFile === undefined ? '' : `&${name}=${encode(caFile)}`);
   if (engine === 'redis' || engine === 'mongodb') throw noUrl('Prisma');
   if (placesOf(target).length > 1) {
-    throw new QuorateError('usage', 'Prisma supports one host, but the address of the database has several', {
-      hint: 'Give one with --target. The credential was revoked.',
+    throw new QuorateError('usage', "Prisma supports only one host, but the database's address has several", {
+      hint: 'Pass a single host with --target. The credential was revoked.',
     });
   }
   const start = urlStart(fields, target);
@@ -253,22 +253,22 @@ const SERVER_TYPES: Readonly<Record<string, string>> = {
  */
 function mariadbUrl({ host, port, database, tls, caFile }: DatabaseTarget): string {
   if (tls === 'prefer') throw noWord('the TLS mode prefer');
-  if (database.includes('?')) throw noWord('a ? in the name of a database');
-  if (caFile?.includes('&') === true) throw noWord('an & in the name of a file');
+  if (database.includes('?')) throw noWord('a ? in a database name');
+  if (caFile?.includes('&') === true) throw noWord('an & in a file name');
   const authority = caFile === undefined ? '' : `&serverSslCert=${caFile}`;
   const mode = tls === 'require' ? 'trust' : tls;
   return `jdbc:mariadb://${urlHost(host)}:${port}/${database}?sslMode=${mode}${authority}`;
 }
 
 function noUrl(kind: string): QuorateError {
-  return new QuorateError('usage', `there is no ${kind} URL for Redis and MongoDB`, {
+  return new QuorateError('usage', `${kind} URLs are not available for Redis and MongoDB`, {
     hint: 'Use url instead. The credential was revoked.',
   });
 }
 
 function noWord(what: string): QuorateError {
-  return new QuorateError('usage', `the JDBC driver of this database does not support ${what}`, {
-    hint: 'Give the address with --target, with sslmode=verify-full, require or disable, or choose another format. The credential was revoked.',
+  return new QuorateError('usage', `this database's JDBC driver does not support ${what}`, {
+    hint: 'Pass the address with --target, with sslmode=verify-full, require or disable, or choose another format. The credential was revoked.',
   });
 }
 
@@ -298,8 +298,8 @@ export function encode(text: string): string {
 
 /** A format has no way to write something; quorate does not write something else. */
 export function cannotHold(what: string, character: string): QuorateError {
-  return new QuorateError('usage', `${what} cannot contain ${character}, which this credential has`, {
-    hint: 'Choose another format, such as json or yaml, which can contain everything. The credential was revoked.',
+  return new QuorateError('usage', `the credential contains ${character}, which ${what} cannot represent`, {
+    hint: 'Choose another format: json and yaml can represent any value. The credential was revoked.',
   });
 }
 
@@ -386,7 +386,7 @@ const fitting = (table: Readonly<Record<string, readonly Engine[]>>, engine: Eng
   Object.keys(table).filter((one) => table[one]?.includes(engine) === true);
 
 function unfit(what: string, engine: Engine, others: readonly string[]): QuorateError {
-  return new QuorateError('usage', `${what} is for other databases, but the role is for ${ENGINE_NAMES[engine]}`, {
-    hint: `Leave it out, or use one of ${others.join(', ')}.`,
+  return new QuorateError('usage', `${what} does not apply to this role's database, which is ${ENGINE_NAMES[engine]}`, {
+    hint: `Omit the option, or use one of ${others.join(', ')}.`,
   });
 }

@@ -34,8 +34,8 @@ const lines = (all: readonly string[]): string => all.map((line) => `${line}\n`)
 
 function known({ target }: Fields): NonNullable<Fields['target']> {
   if (target !== undefined) return target;
-  throw new QuorateError('database-target-unknown', 'the address of the database is not known', {
-    hint: 'Give it without credentials: --target postgresql://db.example:5432/app?sslmode=verify-full (or mysql://...)',
+  throw new QuorateError('database-target-unknown', "the database's address is unknown", {
+    hint: 'Pass the address without credentials: --target postgresql://db.example:5432/app?sslmode=verify-full (or mysql://...)',
   });
 }
 
@@ -50,18 +50,18 @@ function shellQuote(value: string): string {
  */
 function dotenvQuote(value: string): string {
   if (/\r/.test(value)) throw cannotHold('a dotenv file', 'a carriage return');
-  if (/\\[\\']/.test(value) || value.endsWith('\\')) throw cannotHold('a dotenv file', 'such a backslash');
+  if (/\\[\\']/.test(value) || value.endsWith('\\')) throw cannotHold('a dotenv file', 'an ambiguous backslash');
   if (!value.includes("'")) return `'${value}'`;
   // Between double quotes $ and \ mean something to most.
   if (!/["\\$`]/.test(value)) return `"${value}"`;
-  throw cannotHold('a dotenv file', 'such quotes');
+  throw cannotHold('a dotenv file', 'a mix of single quotes and special characters');
 }
 
 /** GitLab's dotenv reports: no quoting, blanks at the ends are cut, one line. */
 function gitlabValue(value: string): string {
   if (/[\r\n]/.test(value)) throw cannotHold("GitLab's dotenv report", 'a newline');
-  if (value.trim() !== value) throw cannotHold("GitLab's dotenv report", 'a space at the end');
-  if (/^(["'])[\s\S]*\1$/.test(value)) throw cannotHold("GitLab's dotenv report", 'quotes around it');
+  if (value.trim() !== value) throw cannotHold("GitLab's dotenv report", 'trailing whitespace');
+  if (/^(["'])[\s\S]*\1$/.test(value)) throw cannotHold("GitLab's dotenv report", 'a value enclosed in quotes');
   return value;
 }
 
@@ -108,8 +108,8 @@ function pgService(fields: Fields): string {
   const present = Object.entries(entries).filter(([, value]) => value !== undefined && value !== '');
   for (const [, value] of present) {
     if (/[\r\n\0]/.test(value ?? '')) throw cannotHold('a service file', 'a newline');
-    if (/\s$/.test(value ?? '')) throw cannotHold('a service file', 'a space at the end');
-    if (Buffer.byteLength(value ?? '') > 900) throw cannotHold('a service file', 'a text this long');
+    if (/\s$/.test(value ?? '')) throw cannotHold('a service file', 'trailing whitespace');
+    if (Buffer.byteLength(value ?? '') > 900) throw cannotHold('a service file', 'a value over 900 bytes');
   }
   return lines(['[quorate]', ...present.map(([key, value]) => `${key}=${value ?? ''}`)]);
 }

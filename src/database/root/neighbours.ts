@@ -90,7 +90,7 @@ export async function refuseShared(
     const sameness: Sameness = known ? await compareServers(target, other.target) : 'unknown';
     if (sameness === 'other' || (sameness === 'unknown' && elsewhere.includes(other.name))) continue;
     const own =
-      'Give one of the two its own account: change admin in its setup file, run the SQL of --account-sql, then quorate db setup FILE --new-password.';
+      'Give one connection a separate account: change admin in its setup file, run the SQL from --account-sql, then run quorate db setup FILE --new-password.';
     if (sameness === 'same') {
       throw new QuorateError(
         'database-account-unfit',
@@ -100,8 +100,8 @@ export async function refuseShared(
     }
     throw new QuorateError(
       'database-account-unfit',
-      `${other.name} also uses an account ${username}, perhaps at the database server of ${mount}/${name}: that cannot be determined from here`,
-      { hint: `If it is another server, add --other-database ${other.name}. Otherwise it would be locked out. ${own}` },
+      `${other.name} also uses an account named ${username}; cannot determine whether it is on the same database server as ${mount}/${name}`,
+      { hint: `If it is on another server, add --other-database ${other.name}. Otherwise it would be locked out. ${own}` },
     );
   }
 }

@@ -69,7 +69,7 @@ export async function rotateRoot(request: RotateRequest): Promise<Rotated> {
   const before = await second.sessions();
   if ((await logsIn(request, { signal })) === 'refused') {
     say(
-      `The database refuses the password that the server has for ${connection.username}: the current one was lost earlier.`,
+      `The database rejects the server's stored password for ${connection.username}: the current password was lost before this run.`,
     );
     return repair(request, 'refused-before');
   }
@@ -81,7 +81,7 @@ export async function rotateRoot(request: RotateRequest): Promise<Rotated> {
   if (oldBefore === 'unknown') {
     throw new QuorateError('database-unreachable', 'could not check whether the old password works');
   }
-  if (oldBefore === 'refused') say('The old password that you gave does not work: it is not the current one.');
+  if (oldBefore === 'refused') say('The old password you gave is not the current password: the database rejects it.');
   await request.agree();
   const fault = await askToRotate(request);
   return settle(request, fault, oldBefore === 'accepted');
@@ -102,7 +102,7 @@ async function askToRotate({ caller, connection, signal }: RotateRequest): Promi
   }
 }
 
-const NEEDS = 'quorate db setup creates a policy for this, whose name ends with -admin.';
+const NEEDS = 'Use a token with the policy ending in -admin that quorate db setup creates.';
 
 /** Finds out which password is live, whatever the server said or did not say. */
 async function settle(request: RotateRequest, fault: QuorateError | undefined, oldWasLive: boolean): Promise<Rotated> {
@@ -116,13 +116,13 @@ async function settle(request: RotateRequest, fault: QuorateError | undefined, o
   if (old === 'accepted') {
     const why = fault === undefined ? 'the server reported success' : fault.message;
     throw new QuorateError('server-error', `the password was not rotated, the old one still works: ${why}`, {
-      hint: 'Nothing has changed. Run it again once the cause is gone.',
+      hint: 'Nothing has changed. Fix the cause, then run the command again.',
     });
   }
   // It logs in, and without an old password that was live before nobody can tell with which one.
   if (fault !== undefined && !(oldWasLive && old === 'refused')) {
     throw new QuorateError('outcome-unknown', `it is not known whether the password was rotated: ${fault.message}`, {
-      hint: 'The connection works, so nothing is lost. Run it again: a second rotation does no harm.',
+      hint: 'The connection works, so nothing is lost. Run the command again: a second rotation is safe.',
     });
   }
   return finish(request, 'rotated', oldWasLive);
@@ -141,13 +141,13 @@ async function repair(request: RotateRequest, old: 'refused' | 'refused-before')
   }
   if ((await waitForLogin(request)) === 'refused') {
     throw new QuorateError('outcome-unknown', 'the server cannot log in with the new password', {
-      hint: 'Is --target the database of the connection? Run the command again: it first checks which password works.',
+      hint: "Check that --target is the connection's database, then run the command again: it first checks which password works.",
     });
   }
   const { settings } = await readConnection(caller, connection.mount, connection.name, { signal });
   if (!isDeepStrictEqual(settings, connection.settings)) {
-    throw new QuorateError('server-response', 'more than the password of the connection has changed', {
-      hint: 'Did somebody else change it? quorate db setup FILE --check shows what differs.',
+    throw new QuorateError('server-response', "the connection's settings have changed, not only its password", {
+      hint: 'Check for a concurrent change: quorate db setup FILE --check shows the differences.',
     });
   }
   return finish(request, 'repaired', old === 'refused');
@@ -184,12 +184,12 @@ async function finish(request: RotateRequest, outcome: Rotated['outcome'], oldWa
   const old = await tryOld(request);
   if (old === 'accepted') {
     throw new QuorateError('server-error', 'the old password still works', {
-      hint: 'Does the account exist for several hosts? Each has a password of its own.',
+      hint: 'Check whether the account exists for several hosts: each has a separate password.',
     });
   }
   if (old === 'unknown') {
-    throw new QuorateError('outcome-unknown', 'could not check whether the old password is refused', {
-      hint: 'The rotation is done. Run it again once the database can be reached from here.',
+    throw new QuorateError('outcome-unknown', 'could not check whether the old password is rejected', {
+      hint: 'The password was rotated. Run the command again once this machine can reach the database.',
     });
   }
   const oldPassword = old === undefined ? 'not-given' : oldWasLive ? 'refused' : 'refused-before';
@@ -229,11 +229,11 @@ async function refuseOthers(request: RotateRequest, before: readonly AccountSess
   const from = [...new Set(others.map((one) => one.from))].join(', ');
   const what = `${counted(others.length, 'session is', 'sessions are')} open as ${connection.username}, besides the server's own (from ${from})`;
   if (acceptSessions) {
-    say(`${what}: they continue, but cannot log in again.`);
+    say(`${what}: they stay open, but their clients cannot log in again.`);
     return;
   }
   throw new QuorateError('preflight-failed', what, {
-    hint: 'Give the others their own account, or let their next login fail with --accept-sessions. If they are other peers of the server, list all peers in quorate.yaml.',
+    hint: 'Give those clients a separate account, or pass --accept-sessions to let their next login fail. If the sessions belong to other peers of the cluster, list all peers in quorate.yaml.',
   });
 }
 

@@ -45,24 +45,24 @@ export async function openSecondAdmin(
   const session = await databases.open(target, user, password).catch((error: unknown) => {
     if (!isQuorateError(error, 'database-denied')) throw error;
     throw new QuorateError('database-denied', `the second administrator ${user}: ${error.message}`, {
-      hint: `Are the name and the password right? ${error.hint ?? ''}`.trim(),
+      hint: `Check the user name and password. ${error.hint ?? ''}`.trim(),
     });
   });
   if (target.engine === 'mongodb') return mongodb(session, user, account);
   return target.engine === 'postgresql' ? postgresql(session, user, account) : mysql(session, user, account);
 }
 
-function unfit(what: string, hint = 'Give another database administrator with --second-admin.'): QuorateError {
+function unfit(what: string, hint = 'Name another database administrator with --second-admin.'): QuorateError {
   return new QuorateError('database-account-unfit', what, { hint });
 }
 
 const missing = (account: string): QuorateError =>
-  unfit(`the database has no user ${account}`, 'Is --target the right database?');
+  unfit(`the database has no user ${account}`, 'Check that --target is the right database.');
 
 const onlySuperuser = (account: string): QuorateError =>
   unfit(
     `${account} is the only superuser of this database server, and must not be rotated`,
-    'Create a dedicated account for the connection: quorate db setup FILE --account-sql prints how.',
+    'Create a dedicated account for the connection: quorate db setup FILE --account-sql prints the SQL.',
   );
 
 function postgresql(session: DatabaseSession, user: string, account: string): SecondAdmin {
@@ -84,7 +84,7 @@ function postgresql(session: DatabaseSession, user: string, account: string): Se
         .query(`ALTER ROLE ${role} CONNECTION LIMIT ${String(Number(row['most']))}`)
         .catch((error: unknown) => {
           if (!isQuorateError(error, 'database-denied')) throw error;
-          throw unfit(`${user} may not alter ${account}, so could not help if its password is lost`);
+          throw unfit(`${user} may not alter ${account}, so could not reset its password if it is lost`);
         });
     },
     async sessions() {
@@ -126,12 +126,12 @@ function mysql(session: DatabaseSession, user: string, account: string): SecondA
     async check() {
       const there = await hosts().catch((error: unknown) => {
         if (!isQuorateError(error, 'database-denied')) throw error;
-        throw unfit(`${user} may not read mysql.user, to see the account ${account}`);
+        throw unfit(`${user} may not read mysql.user, which is needed to check the account ${account}`);
       });
       if (there.length === 0) throw missing(account);
       const { own, supers } = await readGrants(session);
       if (!own.has('CREATE USER')) throw unfit(`${user} may not alter users (CREATE USER)`);
-      if (!own.has('PROCESS')) throw unfit(`${user} may not see the sessions of others (PROCESS)`);
+      if (!own.has('PROCESS')) throw unfit(`${user} may not see other users' sessions (PROCESS)`);
       if (supers.has(account) && supers.size === 1) {
         throw onlySuperuser(account);
       }
@@ -158,7 +158,7 @@ function mongodb(session: DatabaseSession, user: string, account: string): Secon
       for (const action of ['changePassword', 'viewUser']) {
         if (!may(action, 'admin')) throw unfit(`${user} may not alter users (${action} on admin)`);
       }
-      if (!hasCluster) throw unfit(`${user} may not see the sessions of others (inprog)`);
+      if (!hasCluster) throw unfit(`${user} may not see other users' sessions (inprog)`);
       const [row] = await session.query(JSON.stringify({ usersInfo: account }));
       if ((row?.['users'] as readonly unknown[] | undefined)?.length !== 1) throw missing(account);
       const supers = await superusers(session);

@@ -38,7 +38,7 @@ export interface Statements {
   readonly revocation_statements: readonly string[];
 }
 
-const HINT = 'quorate db setup FILE --account-sql prints what makes a dedicated account with the rights it needs.';
+const HINT = 'Run quorate db setup FILE --account-sql for the statements that create a dedicated account with the required privileges.';
 
 export function unfit(admin: string, what: string): QuorateError {
   return new QuorateError('database-account-unfit', `${admin} ${what}`, { hint: HINT });
@@ -47,7 +47,7 @@ export function unfit(admin: string, what: string): QuorateError {
 export const ONLY_SUPERUSER = 'is the only superuser of this database server, and must not be used';
 
 export const superuserWarning = (admin: string): string =>
-  `${admin} is a superuser. A dedicated account needs far less: see --account-sql.`;
+  `${admin} is a superuser. Use a dedicated account with fewer privileges: see --account-sql.`;
 
 /** A text in SQL; the setup lets no backslash in. */
 export const literal = (text: string): string => `'${text.replaceAll("'", "''")}'`;

@@ -35,8 +35,8 @@ export function targetOf({ connection }: Setup, caFile: string | undefined): Dat
 
 const HINTS: Readonly<Partial<Record<SetupConnection['engine'], string>>> = {
   mongodb:
-    'HashiCorp Vault brings it. OpenBao does not: it takes one that you build and register in its plugin catalogue.',
-  valkey: 'With HashiCorp Vault, write engine: redis, which is for Valkey too.',
+    'HashiCorp Vault includes this plugin. For OpenBao, build it and register it in the plugin catalogue.',
+  valkey: 'With HashiCorp Vault, set engine: redis, which also supports Valkey.',
 };
 
 /**
@@ -53,9 +53,9 @@ export async function checkPlugin(session: Session, { connection }: Setup, signa
   const { engine } = connection;
   throw new QuorateError(
     'server-unsupported',
-    `this server cannot make users of ${engine}: it has no ${String(name)}`,
+    `this server cannot create ${engine} users: the plugin ${String(name)} is not installed`,
     {
-      hint: HINTS[engine] ?? 'Is it registered in the plugin catalogue of the server?',
+      hint: HINTS[engine] ?? "Register the plugin in the server's plugin catalogue.",
     },
   );
 }

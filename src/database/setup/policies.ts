@@ -33,7 +33,7 @@ export function policiesOf(setup: Setup): Readonly<Record<string, string>> {
   const add = (name: string, rules: readonly PolicyRule[]): void => {
     if (Object.hasOwn(policies, name)) {
       throw new QuorateError('document-invalid', `two roles of this file would share the policy ${name}`, {
-        hint: 'Policies are named after roles, with -login, -operator or -admin at the end: name one of the roles differently.',
+        hint: 'Rename one of the roles: policy names are role names with -login, -operator or -admin appended.',
       });
     }
     policies[name] = policyText(rules);
@@ -103,8 +103,8 @@ export async function refuseForeignPolicies(
     if (theirs === undefined || theirs === mount || !(await isThere(session, `${theirs}/roles/${role}`, signal)))
       continue;
     const name = resource.path.slice(POLICY.length);
-    throw new QuorateError('preflight-failed', `the policy ${name} is for the role ${role} of the mount ${theirs}`, {
-      hint: `Policies are named after roles, so their names have to differ between mounts. Rename the role in this file, for example to ${mount}-${role}.`,
+    throw new QuorateError('preflight-failed', `the policy ${name} already belongs to the role ${role} of the mount ${theirs}`, {
+      hint: `Policies are named after roles, so role names must be unique across mounts. Rename the role in this file, for example to ${mount}-${role}.`,
     });
   }
 }

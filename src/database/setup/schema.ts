@@ -15,11 +15,11 @@ export type SetupLogin = v.InferOutput<typeof login>;
 
 export const setupLogins = v.pipe(
   v.array(login),
-  v.check((logins) => unique(logins.map((one) => `${one.mount}/${one.name}`)), 'two logins have the same name'),
-  v.check((logins) => agreeOnMounts(logins), 'two logins at one mount differ in method or issuer'),
+  v.check((logins) => unique(logins.map((one) => `${one.mount}/${one.name}`)), 'two auth roles have the same name'),
+  v.check((logins) => agreeOnMounts(logins), 'two auth roles on the same mount have different methods or issuers'),
   v.check(
     (logins) => logins.every((one) => one.method !== 'cert' || one.certificate !== undefined),
-    'a login by certificate needs the file of certificate',
+    'an auth role with method cert needs certificate, a PEM file',
   ),
 );
 
@@ -41,7 +41,7 @@ const quotedName = v.pipe(
 const MONGODB_NAME = /^[^\s/."$]*$/;
 const isShort = (text: string): boolean => Buffer.byteLength(text) <= 63;
 const path = v.pipe(v.string(), v.minLength(1));
-const host = v.pipe(v.string(), v.regex(/^[A-Za-z0-9._-]{1,253}$|^[0-9A-Fa-f:]{2,39}$/, 'a name or an address'));
+const host = v.pipe(v.string(), v.regex(/^[A-Za-z0-9._-]{1,253}$|^[0-9A-Fa-f:]{2,39}$/, 'a host name or IP address'));
 const ENGINES = ['postgresql', 'mariadb', 'mysql', 'redis', 'valkey', 'mongodb'] as const;
 
 /** Redis and Valkey, which have no tables, and databases without names. */
@@ -78,14 +78,14 @@ const connection = v.pipe(
   v.forward(
     v.check(
       (one) => hasKeys(one) === (one.database === ''),
-      'required for all engines but redis and valkey, which have none',
+      'required, except for redis and valkey, where it must be omitted',
     ),
     ['database'],
   ),
   v.forward(
     v.check(
       ({ engine, database }) => engine !== 'mongodb' || MONGODB_NAME.test(database),
-      'MongoDB allows no spaces and none of / . " $ in the name of a database',
+      'a MongoDB database name cannot contain spaces or any of / . " $',
     ),
     ['database'],
   ),
@@ -93,13 +93,13 @@ const connection = v.pipe(
     v.check(
       ({ engine, database }) =>
         engine === 'mariadb' || engine === 'mysql' ? database.length <= 64 : isShort(database),
-      'longer than the name of a database can be',
+      'too long for a database name',
     ),
     ['database'],
   ),
   v.check(
     (one) => !hasKeys(one) || one.tls === 'disable' || one.ca !== undefined,
-    "with TLS, the server's plugins for redis and valkey need the file of the authority in ca, even of a public one",
+    "with TLS, the server's redis and valkey plugins need the CA certificate in ca, even for a public CA",
   ),
 );
 
@@ -138,7 +138,7 @@ export const setupSchema = v.pipe(
   v.check(
     ({ roles, login: logins }) =>
       logins.every((one) => one.roles.every((wanted) => roles.some(({ name: there }) => there === wanted))),
-    'a login names a role that is not in this file',
+    'an entry under login names a database role that is not in this file',
   ),
   v.check(
     ({ connection: { engine }, roles }) => engine === 'postgresql' || roles.every(({ group }) => group === undefined),

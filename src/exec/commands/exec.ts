@@ -12,11 +12,11 @@ export const command = defineCommand({
   examples: [
     {
       command: "quorate exec --kv 'secret/app#password=DB_PASSWORD' -- ./server",
-      text: 'a value of a KV store in a variable',
+      text: 'passes a field of a KV secret in a variable',
     },
     {
       command: 'quorate exec --cert web,common-name=app.internal --reload SIGHUP -- ./server',
-      text: 'TLS_CERT_FILE, TLS_KEY_FILE and TLS_CA_FILE name files, which are kept fresh',
+      text: 'TLS_CERT_FILE, TLS_KEY_FILE and TLS_CA_FILE name files that are renewed before they expire',
     },
     {
       command: 'quorate exec --ssh admin,principal=deploy -- ssh deploy@web.internal uptime',
@@ -24,7 +24,7 @@ export const command = defineCommand({
     },
     {
       command: 'quorate exec --transit payments -- ./server',
-      text: 'can encrypt with this key of the server, by the token in BAO_TOKEN',
+      text: 'the program gets a token in BAO_TOKEN that can use only this transit key',
     },
     {
       command: 'quorate exec --kubernetes deploy,namespace=apps -- kubectl apply -f app.yaml',
@@ -32,7 +32,7 @@ export const command = defineCommand({
     },
     {
       command: 'quorate exec --read rabbitmq/creds/app,prefix=AMQP_ -- ./worker',
-      text: 'AMQP_USERNAME and AMQP_PASSWORD of any engine, revoked afterwards',
+      text: 'sets AMQP_USERNAME and AMQP_PASSWORD from any secrets engine; revoked afterwards',
     },
     {
       command: 'quorate exec --db app-read --db reports,prefix=REPORTS_ -- ./export.sh',
@@ -44,7 +44,7 @@ export const command = defineCommand({
     },
     {
       command: 'quorate exec --db app-read --kv secret/app --watch -- ./server',
-      text: 'restarts the program when the secret changes or the user expires',
+      text: 'restarts the program when the secret changes or the database user expires',
     },
   ],
   async run(context, values, words) {

@@ -16,7 +16,7 @@ export const options = {
     description:
       'a field of a KV secret in the variable NAME; PATH alone gives every field; settings after a comma: version=N, prefix=APP_, names=keep, decode=base64',
   },
-  'kv-file': { value: 'PATH#FIELD=NAME', repeat: true, description: 'the same in a private file that NAME names' },
+  'kv-file': { value: 'PATH#FIELD=NAME', repeat: true, description: 'like --kv, but NAME holds the path of a private file' },
   'env-file': {
     value: 'FILE',
     repeat: true,
@@ -37,7 +37,7 @@ export const options = {
   'transit': {
     value: 'KEY,...',
     repeat: true,
-    description: 'a token that can use only this encryption key, in BAO_TOKEN and VAULT_TOKEN; or token=NAME',
+    description: 'a token that can use only this transit key, in BAO_TOKEN and VAULT_TOKEN; or token=NAME',
   },
   'kubernetes': {
     value: 'ROLE,...',
@@ -54,12 +54,12 @@ export const options = {
   'write': {
     value: 'PATH#FIELD=NAME',
     repeat: true,
-    description: 'the same for a path that is written, with parameters: aws/sts/deploy?ttl=15m',
+    description: 'like --read, but writes to the path, with parameters: aws/sts/deploy?ttl=15m',
   },
   'watch': { description: 'restart the program when a secret of --kv or --read changes; with --reload, signal it' },
   'reload': {
     value: 'SIGNAL',
-    description: 'replace files under the running program, and send it this signal, such as SIGHUP',
+    description: 'replace credential files while the program runs, and send it this signal, such as SIGHUP',
   },
   'on-expiry': {
     value: 'WHAT',
@@ -69,12 +69,12 @@ export const options = {
   },
   'idempotency-key': {
     value: 'KEY',
-    description: 'a job that is repeated with the same key gets the same credentials again',
+    description: 'return the same credentials to a job that is retried with the same key',
   },
   ...programOptions,
-  'pristine': { description: "give the program none of the shell's variables but PATH" },
+  'pristine': { description: 'pass no inherited variables to the program except PATH' },
   'preset': { ...variableOptions.preset, description: 'with --db: use these variable names, as quorate db exec does' },
-  'env': { ...variableOptions.env, description: 'with --db: a variable of your choice, such as DB_USER=username' },
+  'env': { ...variableOptions.env, description: 'with --db: set a custom variable, such as DB_USER=username' },
   'target': { ...variableOptions.target, description: "with --db: the database's address, without credentials" },
   'database-ca': { ...variableOptions['database-ca'], description: "with --db: the database's CA certificate" },
   'file': { ...jobOptions.file, description: `with --db: ${jobOptions.file.description}` },

@@ -94,7 +94,7 @@ function readDatabaseOptions(role: RoleRequest, values: Values): DatabaseOptions
   for (const [name, given] of role.settings) {
     const { choices } = (name === 'preset' || name === 'file' ? options[name] : {}) as { choices?: readonly string[] };
     if (choices !== undefined && !given.every((value) => choices.includes(value))) {
-      throw new QuorateError('usage', `the setting ${name} of --db is one of ${choices.join(', ')}`);
+      throw new QuorateError('usage', `the setting ${name} of --db must be one of ${choices.join(', ')}`);
     }
     settings[name] = name === 'preset' || name === 'env' ? given : (readSetting(role, name) ?? '');
   }
@@ -115,9 +115,9 @@ function assertConsistent(spec: ExecSpec, values: Values): void {
     const option = spec.reloadSignal === undefined ? '--on-expiry replace' : '--reload';
     throw new QuorateError(
       'usage',
-      `${option} needs files that are replaced: --cert, --db with --file, as=file, or --watch`,
+      `${option} needs a credential in replaceable files: --cert, --db with --file, as=file, or --watch`,
       {
-        hint: 'A program that reads variables can be restarted with new ones: --on-expiry restart.',
+        hint: 'For a program that reads environment variables, use --on-expiry restart.',
       },
     );
   }
@@ -126,7 +126,7 @@ function assertConsistent(spec: ExecSpec, values: Values): void {
   }
   if (kv === undefined && roles.length === 0 && plain.size === 0) {
     throw new QuorateError('usage', 'no credential or variable was requested for the program', {
-      hint: 'Name one with --db, --kv, --env-file or a similar option: quorate help exec.',
+      hint: 'Request one with --db, --kv, --env-file or a similar option. See quorate help exec.',
     });
   }
 }
@@ -164,7 +164,7 @@ async function readVariables(context: Context, files: readonly string[]): Promis
   const reported = new Set<string>();
   const expand: Variables['expand'] = (selector) =>
     expandPath(selector, all, (name) => {
-      if (!reported.has(name)) warn(`${name} is not set, so ${withoutQuery(selector.path)} is read as it is written`);
+      if (!reported.has(name)) warn(`${name} is not set, so the path ${withoutQuery(selector.path)} is used literally`);
       reported.add(name);
     });
   const templates = new Map<string, Template>();

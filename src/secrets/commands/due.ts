@@ -16,16 +16,16 @@ export const command = defineCommand({
       name: 'PATH',
       optional: true,
       variadic: true,
-      description: 'a store, a folder (secret/team/) or a secret (default: every store that this login sees)',
+      description: 'a KV mount, a folder (secret/team/) or a secret (default: all KV mounts that the token can see)',
     },
   ],
   options: {
     'every': {
       value: 'TIME',
-      description: 'how often to rotate the secrets that do not say it themselves, such as 90d',
+      description: 'rotation interval for secrets without rotate-every metadata, such as 90d',
     },
-    'within': { value: 'TIME', description: 'also list, and exit 5 for, what becomes due within this time' },
-    'require-owner': { description: 'also list, and exit 5 for, what has no owner' },
+    'within': { value: 'TIME', description: 'also list, and exit 5 for, secrets due within this time' },
+    'require-owner': { description: 'also list, and exit 5 for, secrets without an owner' },
     'all': { description: 'list every secret' },
     ...clusterOptions,
     ...loginOption,
@@ -34,7 +34,7 @@ export const command = defineCommand({
     { command: 'quorate secrets due secret', text: 'for a nightly job: exit 5 if a secret has to be rotated' },
     {
       command: 'quorate secrets due secret/team/ --every 90d --within 14d --require-owner',
-      text: 'of one folder, two weeks ahead',
+      text: 'checks one folder, looking two weeks ahead',
     },
   ],
   async run(context, values, paths) {
@@ -93,12 +93,12 @@ function tableOf(
   const span = (time: number): string => showDuration(Math.abs(now - time) / 1000);
   const stateOf = ({ state, due, secret }: Judged): string => {
     if (state === 'unscheduled') return 'no rotate-every';
-    if (due === undefined) return paint.bad(`rotate-every: ${printable(secret.rotateEvery ?? '')}?`);
-    return state === 'due' ? paint.bad(`due for ${span(due)}`) : `due in ${span(due)}`;
+    if (due === undefined) return paint.bad(`invalid rotate-every: ${printable(secret.rotateEvery ?? '')}`);
+    return state === 'due' ? paint.bad(`overdue by ${span(due)}`) : `due in ${span(due)}`;
   };
   const lines = rows.map((row) => [
     printable(row.secret.path),
-    row.secret.owner === undefined ? paint.warn('nobody') : printable(row.secret.owner),
+    row.secret.owner === undefined ? paint.warn('none') : printable(row.secret.owner),
     stateOf(row),
     `${span(row.secret.written)} ago`,
   ]);
@@ -106,14 +106,14 @@ function tableOf(
 }
 
 function summarise({ output }: Context, judged: readonly Judged[], wanting: number, { unread }: Survey): void {
-  for (const { path, why } of unread.slice(0, MOST_NAMED)) output.warn(`not examined: ${printable(path)} (${why})`);
+  for (const { path, why } of unread.slice(0, MOST_NAMED)) output.warn(`not checked: ${printable(path)} (${why})`);
   if (unread.length > MOST_NAMED)
-    output.warn(`not examined: ${unread.length - MOST_NAMED} more, which --format json names`);
+    output.warn(`not checked: ${unread.length - MOST_NAMED} more; use --format json to list them`);
   if (unread.some(({ why }) => why === 'denied'))
-    output.say('The login needs list and read on the metadata, such as secret/metadata/*.');
+    output.say('The token needs the list and read capabilities on the metadata, such as secret/metadata/*.');
   const unscheduled = judged.filter(({ state }) => state === 'unscheduled').length;
-  const rest = unscheduled === 0 ? '' : `; ${unscheduled} without rotate-every, which --every judges and --all lists`;
-  output.say(`${counted(judged.length, 'secret', 'secrets')} examined; ${wanting} to rotate or correct${rest}`);
+  const rest = unscheduled === 0 ? '' : `; ${unscheduled} without rotate-every (check with --every, list with --all)`;
+  output.say(`${counted(judged.length, 'secret', 'secrets')} checked; ${wanting} to rotate or correct${rest}`);
 }
 
 /** @throws QuorateError `usage`. */

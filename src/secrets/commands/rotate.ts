@@ -20,22 +20,22 @@ const LARGEST = 1 << 20;
 /** `quorate secrets rotate PATH -- CMD...`: a program makes the new value, and quorate stores it. */
 export const command = defineCommand({
   arguments: [
-    { name: 'PATH', description: 'the secret, as bao kv get takes it' },
+    { name: 'PATH', description: "the secret's path, as for bao kv get" },
     {
       name: 'CMD',
       variadic: true,
-      description: 'the program, after --, which makes a new value and prints its fields as JSON',
+      description: 'the program, after --, that generates a new value and prints its fields as JSON',
     },
   ],
   options: {
     kv: {
       value: 'PATH#FIELD=NAME',
       repeat: true,
-      description: 'what the program gets in variables, as with quorate exec (default: every field of the secret)',
+      description: 'fields to pass in variables, as with quorate exec (default: every field of the secret)',
     },
     undo: {
       value: 'PROGRAM',
-      description: 'takes a new value back that could not be stored; reads on standard input what CMD printed',
+      description: "a program that revokes the new value if storing fails; gets CMD's output on standard input",
     },
     ...clusterOptions,
     ...loginOption,
@@ -43,7 +43,7 @@ export const command = defineCommand({
   examples: [
     {
       command: 'quorate secrets rotate secret/stripe --undo ./revoke-key -- ./new-key',
-      text: 'where ./new-key prints {"api-key": "..."}; other fields stay as they are',
+      text: 'where ./new-key prints {"api-key": "..."}; other fields are unchanged',
     },
   ],
   async run(context, values, [path = '', ...words]) {
@@ -88,25 +88,25 @@ async function openSecret({ session, current }: JobLogin, path: string, signal: 
   const data = `${place.mount}/data/${place.path}`;
   const lacking = await missingRules(current.session, [[data, 'read', 'update']], { reading: false, signal });
   if (lacking.length > 0) {
-    throw new QuorateError('denied', `this login may not write ${path}, so that the program was not started`, {
-      hint: `It needs: path "${data}" { capabilities = ["read", "update"] }`,
+    throw new QuorateError('denied', `this token may not write ${path}, so the program was not started`, {
+      hint: `The token needs: path "${data}" { capabilities = ["read", "update"] }`,
     });
   }
   // This read precedes that of the hook's variables, so a write in between fails the check-and-set.
   const read = await readVersioned(session, place, signal);
   if (read.data !== undefined) return { session, path, place, read };
   throw new QuorateError('server-error', `there is no secret at ${path}`, {
-    hint: `Write the first value yourself: ${serverCli()} kv put ${path} NAME=VALUE`,
+    hint: `Create the secret first: ${serverCli()} kv put ${path} NAME=VALUE`,
   });
 }
 
 async function placeOf(asker: Asker, path: string, signal: AbortSignal): Promise<VersionedPlace> {
   const { mount, isVersioned } = await findStore(asker, path, { signal });
   const rest = path.slice(mount.length + 1);
-  if (rest === '' || rest.endsWith('/')) throw new QuorateError('usage', 'PATH names a folder, and not one secret');
+  if (rest === '' || rest.endsWith('/')) throw new QuorateError('usage', 'PATH must name a secret, not a folder');
   if (isVersioned) return { mount, path: rest };
-  throw new QuorateError('server-unsupported', `the store at ${mount} is of version 1, which has no check-and-set`, {
-    hint: `${serverCli()} kv enable-versioning ${mount} makes it one of version 2.`,
+  throw new QuorateError('server-unsupported', `${mount} is a KV version 1 engine, which does not support check-and-set`, {
+    hint: `Upgrade it to version 2: ${serverCli()} kv enable-versioning ${mount}`,
   });
 }
 
@@ -124,7 +124,7 @@ async function store(
     if (!isQuorateError(error)) throw error;
     const hint =
       error.code === 'outcome-unknown'
-        ? `Revoke neither value before you have looked: ${serverCli()} kv get ${path}. If the new one is not there, run this again.`
+        ? `Check which value is stored before revoking either: ${serverCli()} kv get ${path}. If the new value is not stored, run this command again.`
         : await undo();
     throw new QuorateError(error.code, error.message, { hint });
   }
@@ -132,15 +132,15 @@ async function store(
 
 /** @throws QuorateError `program-failed`. */
 function newFields(name: string, { status, signal }: JobEnd, printed: Uint8Array): Readonly<Record<string, unknown>> {
-  const hint = 'Nothing was written. If it has made a new value, revoke that where it was made.';
+  const hint = 'Nothing was written. If the program created a new value, revoke it in the system that issued it.';
   if (status !== 0) {
-    const how = status === null ? `was ended by ${signal ?? 'a signal'}` : `failed with status ${status}`;
+    const how = status === null ? `was terminated by ${signal ?? 'a signal'}` : `failed with status ${status}`;
     throw new QuorateError('program-failed', `${name} ${how}`, { hint });
   }
   const fields = parseFields(printed);
   if (fields !== undefined) return fields;
   throw new QuorateError('program-failed', `${name} did not print the fields of a new value as one JSON object`, {
-    hint: `${hint} It has to print something like {"api-key": "..."} and nothing else, without fields that are empty or null.`,
+    hint: `${hint} The program must print only an object like {"api-key": "..."}, with no empty or null fields.`,
   });
 }
 
@@ -151,15 +151,15 @@ async function takeBack(
   env: Readonly<Record<string, string>>,
   printed: Uint8Array,
 ): Promise<string> {
-  const left = 'The new value is not stored, and still valid: revoke it where it was made, then run this again.';
-  if (undo === undefined) return `${left} With --undo PROGRAM, quorate has that done.`;
+  const left = 'The new value was not stored and is still valid: revoke it in the system that issued it, then run this command again.';
+  if (undo === undefined) return `${left} Use --undo PROGRAM to automate the revocation.`;
   const text = new Secret(printed);
   try {
     const input = { descriptor: 0, text };
     // What it prints may be secret too.
     const job = await context.startJob({ command: [undo], env, cwd: context.cwd, input, capture: 0 });
     const { status } = await job.ended;
-    if (status === 0) return `${undo} has taken the new value back. Run this again.`;
+    if (status === 0) return `${undo} revoked the new value. Run this command again.`;
     return `${undo} failed. ${left}`;
   } catch (error) {
     if (!isQuorateError(error)) throw error;

@@ -94,7 +94,7 @@ describe(`access doctor on ${SERVER}`, () => {
       ['billing warning login', 'job warning login'],
     ]);
     expect(textsOf(ended, 'login').slice(0, 2)).toEqual([
-      'refused from this machine, which is right: the role is for 127.0.0.2/32',
+      'login from this machine denied, as expected: the role is restricted to 127.0.0.2/32',
       'the key can log in from this machine',
     ]);
     expect(await alive()).toEqual(before);
@@ -102,17 +102,17 @@ describe(`access doctor on ${SERVER}`, () => {
     expect(shown.status, shown.stderr).toBe(0);
     expect(shown.stdout).toMatchInlineSnapshot(`
       "pki/roles/web
-      ok       setup: the server has it as the file says
-      ok       certificate: the server issued one for app.internal, valid now
+      ok       setup: the server matches the setup file
+      ok       certificate: the server issued a valid certificate for app.internal
       ok       authority: Example root
-      ok       end: the certificate is revoked, and the server shows it as revoked
+      ok       end: the test certificate is revoked, as confirmed by the server
 
       ssh/roles/admin
-      ok       setup: the server has it as the file says
-      ok       certificate: the server signed a key for backup, deploy, valid now
-      ok       end: the key of the certificate is deleted
+      ok       setup: the server matches the setup file
+      ok       certificate: the server issued a valid certificate for backup, deploy
+      ok       end: the test certificate's private key is deleted
 
-      All roles work as they should.
+      All roles passed the checks.
       "
     `);
   });
@@ -142,7 +142,7 @@ describe(`access doctor on ${SERVER}`, () => {
       expect((await access('setup', 'build.yaml', '--yes')).status).toBe(0);
       if (roles !== away) continue;
       const refused = await accessAs(env, ...doctor, ...tries('billing', 'RIGHT'));
-      expect(textsOf(refused, 'login')[1]).toMatch(/^refused from this machine, which is right/);
+      expect(textsOf(refused, 'login')[1]).toMatch(/^login from this machine denied, as expected/);
     }
     for (const wrong of ['cert,role=ci', 'cert,role=web', 'userpass,username=ci', 'cert']) {
       expect(errorCode(await access('doctor', 'build.yaml', '--try', wrong)), wrong).toBe('usage');
@@ -193,7 +193,7 @@ describe(`access doctor on ${SERVER}`, () => {
     expect((await access('setup', 'shop.yaml', '--yes')).status).toBe(0);
     const ended = await access('doctor', 'shop.yaml', '--format', 'json');
     expect([ended.status, faultsOf(ended)], ended.stderr).toEqual([5, ['reader fault rights']]);
-    expect(ended.stdout).toContain('its values are at shop/data/app');
+    expect(ended.stdout).toContain('the secrets are at shop/data/app');
   });
 
   it('leaves nothing behind where each reply was lost', async () => {

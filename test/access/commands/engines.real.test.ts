@@ -60,7 +60,7 @@ describe(`the engines of access setup on ${SERVER}`, () => {
     expect((await access('setup', 'build.yaml', '--check')).status).toBe(5);
     const made = await access('setup', 'build.yaml', '--yes');
     expect(made.status, made.stderr).toBe(0);
-    expect(made.stderr).toContain('+ a root authority, whose key is on this server: Example root');
+    expect(made.stderr).toContain('+ a root CA whose private key is on this server: Example root');
     const again = await access('setup', 'build.yaml', '--check');
     expect(again.status, again.stderr).toBe(0);
 
@@ -109,14 +109,14 @@ describe(`the engines of access setup on ${SERVER}`, () => {
     await write('services.yaml', { name: 'services', certificates: [{ ...signed, urls }] });
     const asked = await access('setup', 'services.yaml', '--yes');
     expect(asked.status, asked.stderr).toBe(5);
-    expect(asked.stdout).toContain('services needs services.pem: have your root sign services.csr');
+    expect(asked.stdout).toContain('services needs services.pem: have your root CA sign services.csr');
     const request = readFileSync(join(folder, 'services.csr'), 'utf8');
     const waiting = await access('setup', 'services.yaml', '--yes');
     expect([waiting.status, readFileSync(join(folder, 'services.csr'), 'utf8')], waiting.stderr).toEqual([5, request]);
     expect(waiting.stderr).not.toContain('written');
     // As after a run that was killed: there is a key, and no request. The import below takes no other key.
     await rm(join(folder, 'services.csr'));
-    expect((await access('setup', 'services.yaml', '--yes')).stderr).toContain('+ the request to your root');
+    expect((await access('setup', 'services.yaml', '--yes')).stderr).toContain('+ a CSR for your root CA to sign');
 
     await sign();
     expect((await access('setup', 'services.yaml', '--check')).status).toBe(5);
@@ -140,7 +140,7 @@ describe(`the engines of access setup on ${SERVER}`, () => {
     await writeFile(join(folder, 'services.pem'), String(at(bundle.body, 'data', 'certificate')));
     const renewed = await access('setup', 'services.yaml', '--yes');
     expect(renewed.status, renewed.stderr).toBe(0);
-    expect(renewed.stderr).toMatch(/- CN ?= ?Example services, until .*\n.*\+ CN ?= ?Example services, until/);
+    expect(renewed.stderr).toMatch(/- CN ?= ?Example services, expires .*\n.*\+ CN ?= ?Example services, expires/);
     expect((await access('setup', 'services.yaml', '--check')).status).toBe(0);
   });
 
@@ -155,7 +155,7 @@ describe(`the engines of access setup on ${SERVER}`, () => {
     await write('services.yaml', { name: 'services', certificates: [{ ...own, mount: 'services' }] });
     const replaced = await access('setup', 'services.yaml', '--yes', '--take-over');
     expect(errorCode(replaced), replaced.stderr).toBe('preflight-failed');
-    expect(words(replaced)).toContain('services has another authority already');
+    expect(words(replaced)).toContain('services already has a different CA');
     expect(await issuers('services')).toEqual(before);
   });
 
@@ -167,19 +167,19 @@ describe(`the engines of access setup on ${SERVER}`, () => {
     await keys(payments, { name: 'receipts', type: 'ed25519' });
     const made = await access('setup', 'keys.yaml', '--yes');
     expect(made.status, made.stderr).toBe(0);
-    expect(made.stderr).toContain('+ an encryption key that cannot leave the server: aes256-gcm96, rotated every 90d');
+    expect(made.stderr).toContain('+ a non-exportable transit key: aes256-gcm96, rotated every 90d');
     expect((await access('setup', 'keys.yaml', '--check')).status).toBe(0);
     const { body } = await asRoot('GET', 'transit/keys/payments');
     const period = 90 * 86_400;
     expect(at(body, 'data')).toMatchObject({ exportable: false, deletion_allowed: false, auto_rotate_period: period });
     const healthy = await access('doctor', 'keys.yaml');
     expect(healthy.status, healthy.stdout).toBe(0);
-    expect(healthy.stdout).toMatch(/encrypts, and decrypts that[^]*signs, and verifies that/);
+    expect(healthy.stdout).toMatch(/encryption and decryption work[^]*signing and verification work/);
 
     const encrypted = await asRoot('POST', 'transit/encrypt/payments', { plaintext: 'AAAA' });
     await asRoot('POST', 'transit/keys/payments/config', { deletion_allowed: true, auto_rotate_period: '0s' });
     const check = await access('setup', 'keys.yaml', '--check');
-    expect([check.status, check.stderr.includes('- never rotated by the server, may be deleted')]).toEqual([5, true]);
+    expect([check.status, check.stderr.includes('- no automatic rotation, deletion allowed')]).toEqual([5, true]);
     expect((await access('doctor', 'keys.yaml', 'payments')).status).toBe(5);
     expect((await access('setup', 'keys.yaml', '--yes')).status).toBe(0);
     expect((await access('setup', 'keys.yaml', '--check')).status).toBe(0);
@@ -196,7 +196,7 @@ describe(`the engines of access setup on ${SERVER}`, () => {
     const { access, asRoot, write } = await shared();
     await asRoot('POST', 'transit/keys/open', { exportable: true });
     const wrong = [
-      [{ name: 'open' }, 'transit/keys/open can be exported'],
+      [{ name: 'open' }, 'transit/keys/open is exportable'],
       [{ name: 'receipts' }, 'transit/keys/receipts is of type ed25519'],
     ] as const;
     for (const [key, why] of wrong) {
@@ -254,11 +254,11 @@ describe('engines in a setup file', () => {
   const shared = sharedBench();
 
   it.each([
-    ['nothing in it', { name: 'x' }, 'say what to set up'],
+    ['nothing in it', { name: 'x' }, 'define at least one of roles'],
     [
       'a root that is nowhere',
       { name: 'x', certificates: [{ ...own, authority: { name: 'x' } }] },
-      'self-signed alone',
+      'set either request and certificate',
     ],
     [
       'every domain',

@@ -37,7 +37,7 @@ describe(`access setup on ${SERVER}`, () => {
     expect(again.status, again.stderr).toBe(0);
     // As `bao kv get` takes it, which is no path of the API.
     await write('kv.yaml', { ...BUILD, name: 'kv', roles: [{ ...ci, name: 'kv', allow: { 'kv/build/x': ['read'] } }] });
-    expect((await access('setup', 'kv.yaml', '--check')).stderr).toContain('values are at kv/data/build/x');
+    expect((await access('setup', 'kv.yaml', '--check')).stderr).toContain('secrets are at kv/data/build/x');
     const token_bound_cidrs = ['127.0.0.0/8'];
     expect((await asRoot('POST', 'auth/approle/role/ci', { token_bound_cidrs })).status).toBe(204);
     const check = await access('setup', 'build.yaml', '--check');
@@ -224,7 +224,7 @@ describe('an access setup file', () => {
 
   it.each([
     ['a role for every address', { ...BUILD, network: ['0.0.0.0/0'] }, 'every address'],
-    ['a role without a network', { name: 'build', roles: [ci] }, 'name the network'],
+    ['a role without a network', { name: 'build', roles: [ci] }, 'set network for every'],
     [
       'a path that would end its line',
       { ...BUILD, roles: [{ ...ci, allow: { 'a" {}': ['read'] } }] },

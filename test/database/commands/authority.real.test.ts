@@ -88,6 +88,6 @@ describe.each(['postgresql', 'mariadb'] as const)('a database with an authority 
 
   it('is tested by its setup file alone', async () => {
     const ended = await shared().run(['db', 'doctor', 'read', '--setup', 'setup.yaml'], shared().root);
-    expect(ended.stdout).toContain('it can log in to the database');
+    expect(ended.stdout).toContain('the test user can log in to the database');
   });
 });

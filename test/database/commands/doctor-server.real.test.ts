@@ -15,8 +15,8 @@ describe.each(['postgresql', 'mariadb'] as const)('what is around a role, to db 
       const { stderr } = await shared().runHere(['db', 'doctor', ...args], shared().root);
       return stderr.replaceAll(/\s+/g, ' ');
     };
-    expect(await message('reed')).toContain('no role reed at database hint It has');
-    expect(await message('read', '--mount', 'nowhere')).toContain('no database engine at nowhere');
+    expect(await message('reed')).toContain('no role reed at database hint Available roles:');
+    expect(await message('read', '--mount', 'nowhere')).toContain('no database secrets engine is mounted at nowhere');
     const fixed = { db_name: 'app', username: 'fixed', rotation_period: 86_400 };
     await shared().database.sql(isPg ? "CREATE ROLE fixed LOGIN PASSWORD 'x'" : "CREATE USER fixed@'%'");
     expect((await ask('POST', 'database/static-roles/fixed', fixed)).status).toBe(204);

@@ -52,7 +52,7 @@ describe.each(['postgresql', 'mariadb'] as const)('db doctor on %s', (engine) =>
       await shared().database.sql('CREATE ROLE "App Power" SUPERUSER; GRANT "App Power" TO app_read');
       const { findings } = await doctor('read', '--expect', 'read-only');
       const power = findings.filter(({ code }) => code === 'power').map(({ level, text }) => `${level} ${text}`);
-      expect(power).toEqual(['fault it has membership in the superuser "App Power", which no job needs']);
+      expect(power).toEqual(['fault the role has membership in the superuser "App Power", which no job needs']);
       await shared().database.sql('DROP ROLE "App Power"');
     }
   });
@@ -67,7 +67,7 @@ describe.each(['postgresql', 'mariadb'] as const)('db doctor on %s', (engine) =>
     await role('half', { creation_statements: half, default_ttl: 60, max_ttl: 60 });
     const { bad, status, findings } = await doctor('half', ...ADMIN);
     expect([bad[0], status]).toEqual(['fault issue', 5]);
-    const cause = isPg ? 'from that group' : 'SQL of the role';
+    const cause = isPg ? 'Create the group' : 'SQL statements failed';
     expect(findings.find(({ code }) => code === 'issue')?.mend).toContain(cause);
     // MariaDB's statements cannot be undone: the user that is left has no lease, for which see below.
     if (isPg) expect(await users()).toEqual([]);
@@ -143,7 +143,7 @@ describe.each(['postgresql', 'mariadb'] as const)('db doctor on %s', (engine) =>
     const { findings } = JSON.parse(living.stdout) as { findings: FindingJson[] };
     const found = findings.filter(({ code }) => code === 'user').map(({ about, level }) => `${level} ${about}`);
     expect(found.sort()).toEqual([`fault user "${orphan}"`, `fault user "${busy}"`].sort());
-    expect(findings.find(({ about }) => about.includes(busy))?.text).toContain('somebody is logged in');
+    expect(findings.find(({ about }) => about.includes(busy))?.text).toContain('has an open session');
     expect([...(await users())].sort()).toEqual([orphan, busy].sort());
     const kill = isPg
       ? `SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = '${busy}'`
@@ -162,12 +162,12 @@ describe.each(['postgresql', 'mariadb'] as const)('db doctor on %s', (engine) =>
         await database.sql(`CREATE ROLE "${name}" LOGIN; GRANT SELECT ON item TO "${name}"`);
       const line = [MAIN, 'db', 'doctor', 'read', '--expect', 'read-only', ...ADMIN];
       const terminal = openTerminal(process.execPath, line, { cwd: folder, env: root, columns: 160, rows: 60 });
-      await terminal.waitFor(`belongs to ${one}`);
-      await terminal.waitFor('Type its name');
+      await terminal.waitFor(`${one} has no lease on this server. It can be dropped`);
+      await terminal.waitFor("Type the user's name");
       terminal.clear();
       terminal.enter(one);
-      await terminal.waitFor(`belongs to ${two}`);
-      await terminal.waitFor('Type its name');
+      await terminal.waitFor(`${two} has no lease on this server. It can be dropped`);
+      await terminal.waitFor("Type the user's name");
       terminal.press('enter');
       expect((await terminal.exit).code).toBe(5);
       expect(await users()).toEqual([two]);

@@ -146,7 +146,7 @@ describe('a cluster that is sealed', () => {
     await waitForAll(live.cluster, 'is sealed', (status) => status['sealed'] === true);
     const { ended, receipt } = await job.finish();
     expect(ended.status).toBe(125);
-    expect(ended.stderr).toContain(`it expires at ${receipt.expires}`);
+    expect(ended.stderr).toContain(`the lease expires at ${receipt.expires}`);
     expect(receipt).toMatchObject({
       revoked: null,
       proved: false,

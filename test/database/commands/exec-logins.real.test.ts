@@ -71,7 +71,7 @@ describe(`db exec with roles and logins that were there before, on ${SERVER}`, (
     ]);
     expect([plain.said, user.said, periodic.said]).toEqual(['', '', '']);
     expect(plain.receipt).toMatchObject({ proved: true, proof: { token: 'gone' } });
-    expect(bare.said).toContain('the login expires then');
+    expect(bare.said).toContain('the auth token expires then');
   });
 
   it('lasts where the login itself was made for the job, and may read credentials only', async () => {
@@ -86,9 +86,9 @@ describe(`db exec with roles and logins that were there before, on ${SERVER}`, (
       works(['--login', await approle('batch', { ...settings, token_type: 'batch' })]),
       works(['--login', await approle('few', { ...settings, token_num_uses: 20 })]),
     ]);
-    expect(batch.said).toMatch(/the credential ends in (?:20m|19m \d+s): the login expires then/);
+    expect(batch.said).toMatch(/the credential expires in (?:20m|19m \d+s): the auth token expires then/);
     expect(batch.receipt.proof.token).toBe('kept');
-    expect(few.said).toContain('the login expires then');
+    expect(few.said).toContain('the auth token expires then');
   });
 
   it('runs nothing where the credential could never be ended', async () => {
@@ -98,7 +98,7 @@ describe(`db exec with roles and logins that were there before, on ${SERVER}`, (
     expect([ended.status, errorCode(ended)], ended.stderr).toEqual([125, 'denied']);
     expect(ended.stderr).toContain('sys/leases/revoke');
     const last = await run(words, await token({ policies: ['app-revoke'], num_uses: 5 }));
-    expect(last.stderr).toContain('can only be used');
+    expect(last.stderr).toContain('uses left');
     expect(await left()).toBe(0);
   });
 
@@ -115,12 +115,12 @@ describe(`db exec with roles and logins that were there before, on ${SERVER}`, (
       return ended.stderr.replaceAll(/\s+/g, ' ');
     };
     const [wide, narrow] = [await token({ policies: ['wide'] }), await token({ policies: ['app-child'] })];
-    expect(await says(['readonly', '--mount', 'nowhere'], wide)).toContain('no database engine at nowhere');
+    expect(await says(['readonly', '--mount', 'nowhere'], wide)).toContain('no database secrets engine is mounted at nowhere');
     expect(await says(['readonly', '--mount', 'kv'], wide)).toContain('of type kv');
     expect(await says(['nobody'], wide)).toContain('no role nobody at database');
     expect(await says(['fixed'], wide)).toContain('is a static role');
     const lacking = await says(['other'], narrow);
-    expect(lacking).toContain('no policy of this login (app-child, default)');
+    expect(lacking).toContain('no policy of this token (app-child, default)');
     expect(lacking).toContain('path "database/creds/other" { capabilities = ["read"] }');
     const ended = await token({ policies: ['wide'] });
     await admin('POST', 'auth/token/revoke', { token: ended });

@@ -37,7 +37,7 @@ describe('a login that the database does not let go', () => {
     // Nobody waits as long as for a database that is away.
     const { status, said, receipt } = await exec(['write', '--revoke-timeout', '1h'], own);
     expect(status).toBe(125);
-    expect(said).toContain('the program ended with status 3');
+    expect(said).toContain('the program exited with status 3');
     expect(said).toContain('table export in the database reports');
     expect(receipt).toMatchObject({ revoked: null, proved: false, left: { why: 'refused', closed: true } });
     const [user = '', password = ''] = (await readFile(join(shared().folder, 'login'), 'utf8')).trim().split(':');
@@ -103,7 +103,7 @@ describe('a proof', () => {
       proxy.up();
     });
     expect(ended.status).toBe(125);
-    expect(ended.stderr).toContain('the program ended with status 4');
+    expect(ended.stderr).toContain('the program exited with status 4');
   });
 });
 

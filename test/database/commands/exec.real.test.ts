@@ -319,7 +319,7 @@ describe('db renew, leases', () => {
     expect((await run(['db', 'revoke', lease.id])).stdout).toContain('revoked at');
     // Again, as a last step may be repeated; or with another id, which must not look like a success.
     const again = await run(['db', 'revoke', lease.id]);
-    expect([again.status, again.stdout]).toEqual([0, expect.stringContaining('unknown to the server')]);
+    expect([again.status, again.stdout]).toEqual([0, expect.stringContaining('not found on the server')]);
     expect(errorCode(await run(['db', 'renew', lease.id]))).toBe('lease-unknown');
   });
 });

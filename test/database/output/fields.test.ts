@@ -151,5 +151,5 @@ describe.each([
 it('names what would do', () => {
   expect(() => {
     checkFit('redis', { ...none, kind: '--file my.cnf' });
-  }).toThrow(expect.objectContaining({ code: 'usage', hint: 'Leave it out, or use one of --file json.' }));
+  }).toThrow(expect.objectContaining({ code: 'usage', hint: 'Omit the option, or use one of --file json.' }));
 });

@@ -34,7 +34,7 @@ it('a setup says for Redis and Valkey which keys a role is for, and for the othe
   expect(faults({ engine: 'postgresql', database: 'app' }, { ...role, keys })).toContain('redis and valkey only');
   expect(faults(redis, { ...role, keys: ['a +@all'] })).toContain('without spaces');
   expect(faults(redis, { ...role, keys, template: 'migration' })).toContain('use read-write');
-  expect(faults({ engine: 'redis' }, { ...role, keys })).toContain('the authority');
+  expect(faults({ engine: 'redis' }, { ...role, keys })).toContain('the CA certificate');
 });
 
 it('a setup for MongoDB names a database, and may name the replica set', () => {
@@ -52,13 +52,13 @@ it('a setup takes names as databases have them, and says why it refuses one', ()
     expect(named(engine, `Shop.EU 50% "ü" it's \`so\``)).toBe('');
   expect(named('postgresql', 'app', 'Gruppe "Lesen" 1.0')).toBe('');
   expect(named('mongodb', 'größe-1')).toBe('');
-  expect(named('mongodb', 'shop.eu')).toContain('MongoDB allows no spaces');
+  expect(named('mongodb', 'shop.eu')).toContain('a MongoDB database name cannot contain spaces');
   for (const name of ['a;b', 'a\\b', 'a{{name}}']) {
     expect(named('mariadb', name)).toContain('plugins cannot handle');
     expect(named('postgresql', 'app', name)).toContain('plugins cannot handle');
   }
   expect(named('postgresql', 'a\nb')).toContain('control characters');
-  expect(named('postgresql', 'ü'.repeat(32))).toContain('longer than');
+  expect(named('postgresql', 'ü'.repeat(32))).toContain('too long');
   expect(named('mariadb', 'ü'.repeat(64))).toBe('');
 });
 

@@ -145,7 +145,7 @@ describe(`exec on ${SERVER}`, () => {
       const { status, stderr } = await run(words, 'true');
       expect([status, stderr.replaceAll(/\s+/g, ' ')]).toEqual([
         125,
-        expect.stringContaining('No engine is mounted at none'),
+        expect.stringContaining('No secrets engine is mounted at none'),
       ]);
     }
   });

@@ -66,7 +66,7 @@ describe(`secrets due on ${SERVER}`, () => {
     expect([owned.status, pathsOf(owned.result)]).toEqual([5, ['secret/nobodys']]);
     const all = await due([deep, 'secret/team/old', '--all']);
     expect(all.stdout).toMatch(/^secret\/team\/deep\/er\/odd name\?#% +team-c +no rotate-every /m);
-    expect(all.stdout).toMatch(/^secret\/team\/old +team-b +due for /m);
+    expect(all.stdout).toMatch(/^secret\/team\/old +team-b +overdue by /m);
     expect(errorCode(await due(['secret', '--every', 'often']))).toBe('usage');
   });
 
@@ -93,10 +93,10 @@ describe(`secrets due on ${SERVER}`, () => {
     );
     expect(missing.status).toBe(5);
     const said = missing.stderr.replaceAll(/\s+/g, ' ');
-    expect(said).toContain('not examined: secret/nowhere/ (not there)');
-    expect(said).toContain('not examined: secret/no-such (not there)');
-    expect(said).toContain('not examined: old (denied, or there is no such store)');
-    expect(said).toContain('not examined: no-such-store (denied, or there is no such store)');
+    expect(said).toContain('not checked: secret/nowhere/ (not there)');
+    expect(said).toContain('not checked: secret/no-such (not there)');
+    expect(said).toContain('not checked: old (denied, or there is no such store)');
+    expect(said).toContain('not checked: no-such-store (denied, or there is no such store)');
     expect((await resultOf(['old'])).result.unread).toEqual([
       { path: 'old', why: 'a store of version 1 has no metadata' },
     ]);

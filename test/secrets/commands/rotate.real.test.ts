@@ -78,7 +78,7 @@ describe(`secrets rotate on ${SERVER}`, () => {
     await writeFile(file('go'), '');
     const ended = await slow.ended;
     expect([ended.status, errorCode(ended)], ended.stderr).toEqual([2, 'secret-conflict']);
-    expect(ended.stderr.replaceAll(/\s+/g, ' ')).toContain('has taken the new value back');
+    expect(ended.stderr.replaceAll(/\s+/g, ' ')).toContain('revoked the new value');
     expect(ended.stdout + ended.stderr).not.toMatch(/slow-key|undone-key/);
     expect(await readFile(file('undone'), 'utf8')).toBe('{"api-key": "slow-key"}\n');
     expect(await stored()).toMatchObject({ version: 2, data: { 'api-key': 'quick-key' } });
@@ -91,7 +91,7 @@ describe(`secrets rotate on ${SERVER}`, () => {
     for (const options of [[], ['--undo', 'false'], ['--undo', './no-such-program']]) {
       const ended = await rotate(`${write}; echo '{"api-key": "new-key"}'`, options, env);
       expect([ended.status, errorCode(ended)], ended.stderr).toEqual([2, 'secret-conflict']);
-      expect(ended.stderr.replaceAll(/\s+/g, ' ')).toContain('still valid: revoke it where it was made');
+      expect(ended.stderr.replaceAll(/\s+/g, ' ')).toContain('still valid: revoke it in the system that issued it');
     }
   });
 

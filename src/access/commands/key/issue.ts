@@ -21,14 +21,14 @@ import {
 
 /** `quorate access key issue ROLE`: a new API key, into a file. */
 export const command = defineCommand({
-  arguments: [{ name: 'ROLE', description: 'a role of quorate access setup' }],
+  arguments: [{ name: 'ROLE', description: 'a role created by quorate access setup' }],
   options: {
-    holder: { value: 'NAME', description: 'who gets the key; the server and its audit log show it' },
+    holder: { value: 'NAME', description: "the key's owner, shown on the server and in its audit log" },
     ...issueOptions,
     network: {
       value: 'CIDR',
       repeat: true,
-      description: "only from this network, within the role's; may be given several times",
+      description: "restrict the key to this network, within the role's networks; repeatable",
     },
     ...mountOption,
     ...clusterOptions,
@@ -38,7 +38,7 @@ export const command = defineCommand({
     { command: 'quorate access key issue ci --holder github-build --output ci.key', text: 'a key for a CI system' },
     {
       command: 'quorate access key issue ci --holder erin --wrap 1h --output for-erin',
-      text: 'to be sent on: the first to open it gets the key, and nobody else',
+      text: 'a response-wrapped key to send to someone; it can be unwrapped only once',
     },
   ],
   async run(context, values, [role = '']) {
@@ -52,7 +52,7 @@ export const command = defineCommand({
     const once = values['idempotency-key'];
     if (wrap !== undefined && once !== undefined) {
       throw new QuorateError('usage', '--wrap and --idempotency-key cannot be combined', {
-        hint: 'What is wrapped can be opened once, so nobody can get it again.',
+        hint: 'A wrapped key can be unwrapped only once, so a retry could not return it again.',
       });
     }
     const output = outputFile(context, values.output);

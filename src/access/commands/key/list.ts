@@ -20,13 +20,13 @@ const DAYS = 14;
 
 /** `quorate access key list`: who has which key; 5 when one is about to expire. */
 export const command = defineCommand({
-  arguments: [{ name: 'ROLE', optional: true, variadic: true, description: 'only of these roles (default: all)' }],
+  arguments: [{ name: 'ROLE', optional: true, variadic: true, description: 'list only the keys of these roles (default: all)' }],
   options: {
-    'days': { value: 'N', description: `exit 5 if a key expires within so many days (default: ${DAYS})` },
+    'days': { value: 'N', description: `exit 5 if a key expires within N days (default: ${DAYS})` },
     'audit-log': {
       value: 'FILE',
       repeat: true,
-      description: 'the audit log of a peer, to see the last use of each key; may be given several times',
+      description: "a peer's audit log, to show when each key was last used; repeatable",
     },
     ...mountOption,
     ...clusterOptions,
@@ -36,7 +36,7 @@ export const command = defineCommand({
     { command: 'quorate access key list ci', text: 'for a nightly job: exit 5 if a key has to be rotated' },
     {
       command: 'quorate access key list --days 30 --audit-log /var/log/openbao/audit.log',
-      text: 'of all roles, with the last use of each key, and from where',
+      text: 'the keys of all roles, with the time and address of their last use',
     },
   ],
   async run(context, values, names) {
@@ -110,7 +110,7 @@ export const command = defineCommand({
     if (gaps.length > 0)
       context.output.warn(`logins may be missing: ${gaps.join('. ')}. ${UNREADABLE_LOG_HINT} Give all rotated files.`);
     if (logs.length > 0 && rows.some(({ key }) => key.id === undefined)) {
-      context.output.warn('logins with keys that quorate did not issue cannot be found in audit logs');
+      context.output.warn('audit logs cannot show the use of keys that quorate did not issue');
     }
     const needsAction = rows.some(({ state }) => state === 'expires' || state === 'to revoke');
     return needsAction || gaps.length > 0 ? EXIT.unverified : EXIT.done;
@@ -125,6 +125,6 @@ function describeSpan(logs: readonly LogSummary[]): string {
     .sort((a, b) => Date.parse(a) - Date.parse(b));
   const [first, last] = [times[0], times.at(-1)];
   return first === undefined || last === undefined
-    ? 'The logs cover no time.'
+    ? 'The logs contain no timestamped entries.'
     : `The logs cover ${minuteOf(first)} to ${minuteOf(last)} UTC.`;
 }

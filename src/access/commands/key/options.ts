@@ -11,26 +11,26 @@ import { type AccessKey, cutShort, type IssuedKey, type RoleAt } from '../../key
 import type { RoleKeys } from '../../role-keys.ts';
 
 export const mountOption = {
-  mount: { value: 'PATH', description: 'where the login method is (default: approle, cert)' },
+  mount: { value: 'PATH', description: 'mount path of the auth method (default: approle, cert)' },
 } as const;
 
 export const issueOptions = {
   'output': { value: 'FILE', short: 'o', description: 'write the key to this new file, which only you can read' },
   'wrap': {
     value: 'TIME',
-    description: 'write a wrapping token instead, which gives the key once within this time',
+    description: 'write a single-use wrapping token with this TTL instead of the key',
   },
-  'ttl': { value: 'TIME', description: "how long the key lasts (default, and at most: the role's secret-id-ttl)" },
-  'idempotency-key': { value: 'KEY', description: 'a retried job gets the same key again while that is valid' },
+  'ttl': { value: 'TIME', description: "the key's TTL (default and maximum: the role's secret-id-ttl)" },
+  'idempotency-key': { value: 'KEY', description: 'return the same key to a retried job while the key is valid' },
 } as const;
 
 /** @throws QuorateError `usage`. */
 export function roleAt(role: string, mount = 'approle'): RoleAt {
   if (!/^[A-Za-z0-9][A-Za-z0-9_.-]{0,127}$/.test(role) || isTokenLike(role)) {
-    throw new QuorateError('usage', 'ROLE is the name of a role, such as ci');
+    throw new QuorateError('usage', 'ROLE must be a role name, such as ci');
   }
   if (!/^[A-Za-z0-9][A-Za-z0-9_.-]*(?:\/[A-Za-z0-9][A-Za-z0-9_.-]*)*$/.test(mount)) {
-    throw new QuorateError('usage', '--mount is a path such as approle or team/approle');
+    throw new QuorateError('usage', '--mount must be a path such as approle or team/approle');
   }
   return { mount, role };
 }
@@ -39,8 +39,8 @@ export function roleAt(role: string, mount = 'approle'): RoleAt {
 export function checkHolder(holder: string | undefined): string {
   const isName = holder !== undefined && !isTokenLike(holder);
   if (isName && /^[^\p{C}\p{Z}](?:[^\p{C}]{0,98}[^\p{C}\p{Z}])?$/u.test(holder)) return holder;
-  throw new QuorateError('usage', '--holder says who has the key, such as github-build', {
-    hint: 'The server and its audit log show it, so it must not be a secret.',
+  throw new QuorateError('usage', "--holder must name the key's owner, such as github-build", {
+    hint: 'Do not use a secret: the name appears on the server and in its audit log.',
   });
 }
 
@@ -59,7 +59,7 @@ export function secondsOf(name: string, text: string | undefined): number | unde
 /** The file that a key goes to. @throws QuorateError `usage`. */
 export function outputFile({ cwd }: Context, output: string | undefined): string {
   if (output !== undefined) return resolve(cwd, output);
-  throw new QuorateError('usage', 'name a new file for the key with --output: it is never shown on the screen');
+  throw new QuorateError('usage', '--output must name a new file for the key, which is never printed');
 }
 
 /**
@@ -112,7 +112,7 @@ export function warnIfCut({ output }: Context, keys: RoleKeys, key: AccessKey, w
   const seconds = cutShort(key, wanted);
   if (seconds === undefined) return;
   output.warn(
-    `the server ends this key after ${showDuration(seconds)}, not ${showDuration(wanted)}: ${keys.limit(wanted)}`,
+    `this key expires after ${showDuration(seconds)} instead of ${showDuration(wanted)}: ${keys.limit(wanted)}`,
   );
 }
 
@@ -120,15 +120,15 @@ export function warnIfCut({ output }: Context, keys: RoleKeys, key: AccessKey, w
 export async function untilItWorks({ output, signal }: Context, keys: RoleKeys, key: AccessKey): Promise<void> {
   const late = await keys.waitForPeers(key, signal);
   if (late.length === 0) return;
-  output.warn(`${late.join(' and ')} did not know the key yet, and will refuse it until they have followed the leader`);
+  output.warn(`the key has not been replicated to ${late.join(' and ')} yet, and will be rejected there until it is`);
 }
 
 /** What somebody who tries again has to know of the key that they get. */
 export function tellOnce({ output }: Context, { again, afterEnded, replaced }: OnceKey): void {
-  if (again) output.say('This is the key that the idempotency key already has.');
-  if (replaced) output.warn('somebody has rotated this key: it ends once the overlap is over. Use the newer one');
+  if (again) output.say('Returning the key already issued for this idempotency key.');
+  if (replaced) output.warn('this key has been rotated and is due for revocation after the overlap period. Use the newer key');
   if (afterEnded) {
-    output.warn('the key that the idempotency key had was revoked or has expired, and stays so: this is a new one');
+    output.warn('the previous key for this idempotency key was revoked or has expired; issued a new key');
   }
 }
 
@@ -139,6 +139,6 @@ export function issuedLines(
   { file, login }: Readonly<Record<'file' | 'login', string>>,
 ): string[] {
   const until =
-    key.expires === undefined ? 'without an end' : `valid for ${showDuration((key.expires - Date.now()) / 1000)}`;
+    key.expires === undefined ? 'no expiry' : `valid for ${showDuration((key.expires - Date.now()) / 1000)}`;
   return [`${output.paint.good('ok')}    ${file}: ${key.accessor}, ${until}`, `      --login ${login}`];
 }

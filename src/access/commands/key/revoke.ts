@@ -10,11 +10,11 @@ import { mountOption, roleAt } from './options.ts';
 /** `quorate access key revoke ROLE KEY...`: ends keys, and sees that the server knows them no more. */
 export const command = defineCommand({
   arguments: [
-    { name: 'ROLE', description: 'the role of the keys' },
-    { name: 'KEY', optional: true, variadic: true, description: 'the accessor of a key, as list shows it' },
+    { name: 'ROLE', description: 'the role that the keys belong to' },
+    { name: 'KEY', optional: true, variadic: true, description: "a key's accessor, as shown by access key list" },
   ],
   options: {
-    replaced: { description: 'all keys that were rotated, and whose overlap is over' },
+    replaced: { description: 'revoke all rotated keys whose overlap period is over' },
     ...mountOption,
     ...clusterOptions,
     ...loginOption,
@@ -22,18 +22,18 @@ export const command = defineCommand({
   examples: [
     {
       command: 'quorate access key revoke ci 1f0c7c1e-4a36-5ac8-8c5e-6f2d1b0c9a77',
-      text: 'exit 5 if the server still knows it afterwards',
+      text: 'exit 5 if the key still exists afterwards',
     },
     { command: 'quorate access key revoke ci --replaced', text: 'for a nightly job, after rotations' },
   ],
   async run(context, values, [role = '', ...accessors]) {
     roleAt(role, values.mount);
     if ((values.replaced === true) === accessors.length > 0) {
-      throw new QuorateError('usage', 'name keys by their accessor, or use --replaced');
+      throw new QuorateError('usage', 'specify either key accessors or --replaced');
     }
     if (!accessors.every((one) => /^[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$|^(?:[0-9a-f]{2}){8,20}$/.test(one))) {
-      throw new QuorateError('usage', 'KEY is the accessor of a key, as quorate access key list shows it', {
-        hint: 'It is never the key itself.',
+      throw new QuorateError('usage', 'KEY must be a key accessor, as shown by quorate access key list', {
+        hint: 'Never pass the key itself.',
       });
     }
     const { session } = await logIn(context, values, { unchecked: true });
@@ -56,15 +56,15 @@ export const command = defineCommand({
       return [
         ...revoked.map((one) => `${paint.good('revoked')}  ${one}`),
         loginTtl > 0
-          ? `Logins that were made with it end within ${showDuration(loginTtl)}.`
-          : "Logins that were made with it last as long as the server's default says.",
+          ? `Tokens obtained with a revoked key expire within ${showDuration(loginTtl)}.`
+          : "Tokens obtained with a revoked key stay valid for the server's default TTL.",
       ];
     });
     if (failures.length > 0) throw failures[0];
     // Whoever revokes a leaked key must not take a wrong name for a success.
     if (revoked.length < accessors.length) {
-      throw new QuorateError('lease-unknown', `${accessors.length - revoked.length} of these are no keys of ${role}`, {
-        hint: 'They may have ended already, or belong to another role: quorate access key list shows all.',
+      throw new QuorateError('lease-unknown', `${accessors.length - revoked.length} of the given keys not found in role ${role}`, {
+        hint: 'They may be expired or revoked, or belong to another role. Check with quorate access key list.',
       });
     }
     return undefined;

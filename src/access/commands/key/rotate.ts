@@ -23,12 +23,12 @@ import {
 
 /** `quorate access key rotate ROLE`: a new key beside the old one, which ends later. */
 export const command = defineCommand({
-  arguments: [{ name: 'ROLE', description: 'the role of the key' }],
+  arguments: [{ name: 'ROLE', description: 'the role that the key belongs to' }],
   options: {
-    holder: { value: 'NAME', description: 'whose key is replaced, as list shows it' },
+    holder: { value: 'NAME', description: "the key's owner, as shown by access key list" },
     ...issueOptions,
-    overlap: { value: 'TIME', description: 'how long the old key works beside the new one (default: 24h)' },
-    wait: { description: 'stay until then, and revoke the old key' },
+    overlap: { value: 'TIME', description: 'how long the old key stays valid after rotation (default: 24h)' },
+    wait: { description: 'wait for the overlap to end, then revoke the old key' },
     ...mountOption,
     ...clusterOptions,
     ...loginOption,
@@ -36,11 +36,11 @@ export const command = defineCommand({
   examples: [
     {
       command: 'quorate access key rotate ci --holder github-build --output new.key',
-      text: 'both keys work; a day later, quorate access key revoke ci --replaced ends the old one',
+      text: 'both keys are valid; a day later, quorate access key revoke ci --replaced revokes the old one',
     },
     {
       command: 'quorate access key rotate ci --holder billing --output new.key --overlap 10m --wait',
-      text: 'the same in one step',
+      text: 'rotates the key and revokes the old one after 10 minutes',
     },
   ],
   async run(context, values, [role = '']) {
@@ -77,11 +77,11 @@ export const command = defineCommand({
     const [replaced, until] = [key.replaces ?? '', key.overlapEnds ?? Date.now()];
     if (values.wait === true) {
       context.output.say(
-        `The new key is in ${file}. The old one works for ${showDuration((until - Date.now()) / 1000)}.`,
+        `The new key is in ${file}. The old key stays valid for ${showDuration((until - Date.now()) / 1000)}.`,
       );
       await pause(Math.max(0, until - Date.now()), undefined, { signal: context.signal }).catch(() => {
-        throw new QuorateError('cancelled', `both keys work, as ${replaced} was not revoked`, {
-          hint: `quorate access key revoke ${role} --replaced does it once the overlap is over.`,
+        throw new QuorateError('cancelled', `the old key ${replaced} was not revoked; both keys are valid`, {
+          hint: `After the overlap period, run quorate access key revoke ${role} --replaced.`,
         });
       });
       await keys.end(replaced);
@@ -91,7 +91,7 @@ export const command = defineCommand({
       ...issuedLines(context, key, { file, login: keys.login(file, wrap !== undefined) }),
       values.wait === true
         ? `      the old key, ${replaced}, is revoked`
-        : `      the old key, ${replaced}, works until you revoke it`,
+        : `      the old key, ${replaced}, stays valid until you revoke it`,
     ]);
     return undefined;
   },
@@ -101,8 +101,8 @@ export const command = defineCommand({
 function rotated(key: OnceKey): OnceKey {
   if (key.replaces !== undefined) return key;
   key.secret.wipe();
-  throw new QuorateError('usage', 'this idempotency key is that of quorate access key issue, for the same role', {
-    hint: 'Choose another one for the rotation.',
+  throw new QuorateError('usage', 'this idempotency key was already used with quorate access key issue for this role', {
+    hint: 'Use a different idempotency key for the rotation.',
   });
 }
 
@@ -111,13 +111,13 @@ function currentKey(keys: readonly AccessKey[], holder: string, role: string): A
   const replaced = new Set(keys.map(({ replaces }) => replaces));
   const [key, ...others] = keys.filter((one) => one.holder === holder && !replaced.has(one.accessor));
   if (key === undefined) {
-    throw new QuorateError('lease-unknown', `nobody of that name has a key of ${role}`, {
-      hint: 'quorate access key list shows who has one; issue makes the first.',
+    throw new QuorateError('lease-unknown', `role ${role} has no key for that holder`, {
+      hint: 'List the holders with quorate access key list, or create a first key with quorate access key issue.',
     });
   }
   if (others.length > 0) {
-    throw new QuorateError('usage', `that holder has ${others.length + 1} keys of ${role}, and any could be meant`, {
-      hint: 'Revoke those that nobody uses, or issue a new one and revoke the old one yourself.',
+    throw new QuorateError('usage', `cannot choose a key to rotate: the holder has ${others.length + 1} keys for role ${role}`, {
+      hint: 'Revoke the unused keys, or issue a new key and revoke the old one manually.',
     });
   }
   return key;

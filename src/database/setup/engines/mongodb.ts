@@ -65,8 +65,8 @@ function accountSql({ connection }: Setup): string {
   };
   const user = JSON.stringify({ createUser: admin, roles: [admin] }).replace(/\}$/, ',"pwd":passwordPrompt()}');
   const lines = [
-    '// For mongosh, as an administrator. The second command asks for a password: a long random one, the same as in',
-    `// ${connection['admin-password-file']}. Anybody who has it can grant any rights on ${database}, and remove any user.`,
+    '// Run in mongosh as an administrator. The second command asks for a password: enter the long random one from',
+    `// ${connection['admin-password-file']}. This account can grant any privilege on ${database}, and remove any user.`,
     `db.getSiblingDB('admin').runCommand(${JSON.stringify(role)})`,
     `db.getSiblingDB('admin').runCommand(${user})`,
   ];
@@ -76,9 +76,9 @@ function accountSql({ connection }: Setup): string {
 async function checkAccount(session: DatabaseSession, { connection }: Setup): Promise<readonly string[]> {
   const { admin, database } = connection;
   const { may } = await readPrivileges(session);
-  if (!may('createUser', 'admin')) throw unfit(admin, 'may not make users (createUser on admin)');
+  if (!may('createUser', 'admin')) throw unfit(admin, 'may not create users (createUser on admin)');
   if (!may('dropUser', 'admin')) throw unfit(admin, 'may not remove users (dropUser on admin)');
-  if (!may('grantRole', database)) throw unfit(admin, `may not give rights on ${database} (grantRole)`);
+  if (!may('grantRole', database)) throw unfit(admin, `may not grant roles on ${database} (grantRole)`);
   if (!may('grantRole', 'admin')) return [];
   if (may('viewUser', 'admin') && (await superusers(session)).every((name) => name === admin))
     throw unfit(admin, ONLY_SUPERUSER);

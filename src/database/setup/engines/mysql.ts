@@ -112,7 +112,7 @@ function accountSql({ connection, roles }: Setup): string {
   const { admin, database, engine, tls } = connection;
   const rights = [...new Set(roles.flatMap(({ template }) => RIGHTS[template]))];
   const lines = [
-    `-- As an administrator of the database. Put a long random password here, the same as in ${connection['admin-password-file']}.`,
+    `-- Run as a database administrator. Replace the dots with the long random password from ${connection['admin-password-file']}.`,
     `CREATE USER '${admin}'@'%' IDENTIFIED BY '...'${tls === 'disable' ? '' : ' REQUIRE SSL'};`,
     `GRANT CREATE USER, PROCESS${engine === 'mariadb' ? ', CONNECTION ADMIN' : ''} ON *.* TO '${admin}'@'%';`,
     ...(engine === 'mariadb' ? [] : [`GRANT CONNECTION_ADMIN ON *.* TO '${admin}'@'%';`]),
@@ -130,11 +130,11 @@ async function checkAccount(database: DatabaseSession, { connection }: Setup): P
   }
   if (!own.has('CREATE USER')) throw unfit(admin, 'may not create users (CREATE USER)');
   if (engine === 'mariadb' && !own.has('CONNECTION ADMIN'))
-    throw unfit(admin, 'may not end the sessions of others (CONNECTION ADMIN)');
+    throw unfit(admin, "may not terminate other users' sessions (CONNECTION ADMIN)");
   if (engine === 'mysql' && !own.has('CONNECTION_ADMIN')) return [SESSIONS_STAY];
   return [];
 }
 
 /** So it was with accounts that earlier versions described. */
 const SESSIONS_STAY =
-  'Open sessions of credentials continue after their revocation: the account needs CONNECTION_ADMIN to end them, see --account-sql.';
+  'Sessions stay open after their user is revoked: the account needs CONNECTION_ADMIN to terminate them. See --account-sql.';

@@ -121,19 +121,19 @@ function accountSql({ connection, roles }: Setup): string {
   const owners = ownersOf(roles, connection);
   const groups = [...new Set(roles.map((role) => groupOf(role, connection)))];
   const lines = [
-    `-- For psql, as a superuser, in the database ${database}. Groups that are there already: leave their line out.`,
+    `-- Run in psql as a superuser, in the database ${database}. Omit CREATE ROLE for groups that already exist.`,
     ...groups.map((group) => `CREATE ROLE ${quote(group)} NOLOGIN;`),
     `CREATE ROLE "${admin}" LOGIN CREATEROLE NOSUPERUSER;`,
     `GRANT pg_signal_backend TO "${admin}";`,
     ...groups.map((group) => `GRANT ${quote(group)} TO "${admin}" WITH ADMIN OPTION;`),
-    `-- Asks for its password: a long random one, the same as in ${connection['admin-password-file']}.`,
+    `-- Asks for the account's password: enter the long random one from ${connection['admin-password-file']}.`,
     `\\password ${admin}`,
-    "-- What the groups may do is the application's to say. For the schema public, for example (the same for others):",
+    "-- Grant the groups the privileges that your application needs. For example, for the schema public:",
     ...roles.flatMap((role) => exampleGrants(role, { group: groupOf(role, connection), database, owners })),
     ...owners.flatMap((owner) => [
-      `-- If migrations make schemas or extensions: GRANT CREATE ON DATABASE ${quote(database)} TO ${quote(owner)};`,
-      `-- If they change tables that are there already, which only an owner may: GRANT "OWNER" TO ${quote(owner)}; with the owner`,
-      '-- of those tables for OWNER. If that is a superuser, give each table to the group instead:',
+      `-- If migrations create schemas or extensions: GRANT CREATE ON DATABASE ${quote(database)} TO ${quote(owner)};`,
+      `-- If they alter existing tables, which only an owner may do: GRANT "OWNER" TO ${quote(owner)}; replace OWNER with the`,
+      "-- tables' owner. If that is a superuser, transfer each table to the group instead:",
       `-- ALTER TABLE public.example OWNER TO ${quote(owner)};`,
     ]),
   ];
@@ -169,7 +169,7 @@ function exampleGrants({ template }: SetupRole, { group, database, owners }: Gra
     ...(owners.length > 0
       ? []
       : [
-          `-- For tables to come: ALTER DEFAULT PRIVILEGES FOR ROLE "OWNER" GRANT ${rights} ON TABLES TO ${quote(group)};`,
+          `-- For future tables: ALTER DEFAULT PRIVILEGES FOR ROLE "OWNER" GRANT ${rights} ON TABLES TO ${quote(group)};`,
         ]),
   ];
 }
@@ -187,7 +187,7 @@ async function checkAccount(database: DatabaseSession, { connection, roles }: Se
     return [superuserWarning(admin)];
   }
   if (own?.['rolcreaterole'] !== true) throw unfit(admin, 'may not create roles (CREATEROLE)');
-  if (own['signals'] !== true) throw unfit(admin, 'may not end the sessions of others (pg_signal_backend)');
+  if (own['signals'] !== true) throw unfit(admin, "may not terminate other users' sessions (pg_signal_backend)");
   for (const group of new Set(roles.map((role) => groupOf(role, connection)))) {
     const [there] = await database.query(
       `SELECT pg_has_role(oid, 'MEMBER') AS member,
@@ -197,9 +197,9 @@ async function checkAccount(database: DatabaseSession, { connection, roles }: Se
       [group],
     );
     if (there === undefined)
-      throw unfit(`there is no group ${group}:`, 'create it, and grant it what its members need');
+      throw unfit(`there is no group ${group}:`, 'create it, and grant it the privileges that its members need');
     if (there['member'] !== true)
-      throw unfit(admin, `is not a member of ${group}, so could not take over what its members create`);
+      throw unfit(admin, `is not a member of ${group}, so cannot reassign objects that the group's members create`);
     // From PostgreSQL 16 on CREATEROLE alone does not let an account grant any role.
     if (Number(own['version']) >= 160_000 && there['grants'] !== true) {
       throw unfit(admin, `may not grant ${group} (WITH ADMIN OPTION)`);
@@ -221,6 +221,6 @@ async function othersTables(database: DatabaseSession, owner: string): Promise<r
   if (rows.length === 0) return [];
   const tables = rows.length === 1 ? 'one table' : `${rows.length} tables`;
   return [
-    `Migrations cannot change ${tables} of another owner, such as ${String(rows[0]?.['name'])}: see the end of --account-sql.`,
+    `Migrations cannot alter ${tables} owned by another role, such as ${String(rows[0]?.['name'])}: see the end of --account-sql.`,
   ];
 }

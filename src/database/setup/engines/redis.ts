@@ -88,11 +88,11 @@ const RIGHTS = ['+acl|setuser', '+acl|deluser', '+acl|getuser', '+ping'];
 function accountSql({ connection }: Setup): string {
   const { admin, engine } = connection;
   const lines = [
-    `# The two commands are for ${engine}-cli, as an administrator. Put a long random password in place of the dots, the`,
-    `# same as in ${connection['admin-password-file']}. Anybody who has it can grant any rights to any user.`,
+    `# Run both commands in ${engine}-cli as an administrator. Replace the dots with the long random password`,
+    `# from ${connection['admin-password-file']}. This account can grant any permission to any user.`,
     `ACL SETUSER ${admin} reset on >... ${RIGHTS.join(' ')}`,
-    '# So that the account is there after a restart; CONFIG REWRITE where the database has no aclfile. Not again later:',
-    '# it saves the users of credentials too, and they would be back with a restart after they were revoked.',
+    '# Saves the account across restarts; use CONFIG REWRITE if the database has no aclfile. Do not repeat this later:',
+    '# it would also save dynamic users, and a restart would restore them after their revocation.',
     'ACL SAVE',
   ];
   return `${lines.join('\n')}\n`;
@@ -110,9 +110,9 @@ async function checkAccount(database: DatabaseSession, { connection }: Setup): P
     }
   };
   // Without rules it changes nothing, and that one is nobody's name.
-  if (!(await may('ACL SETUSER', admin))) throw unfit(admin, 'may not make users (+acl|setuser)');
+  if (!(await may('ACL SETUSER', admin))) throw unfit(admin, 'may not create users (+acl|setuser)');
   if (!(await may('ACL DELUSER', 'quorate-nobody'))) throw unfit(admin, 'may not remove users (+acl|deluser)');
-  if (!(await may('ACL GETUSER', admin))) throw unfit(admin, 'may not look at users (+acl|getuser)');
+  if (!(await may('ACL GETUSER', admin))) throw unfit(admin, 'may not read users (+acl|getuser)');
   const warnings = (await letsAnybodyIn(database)) ? [OPEN] : [];
   if (!(await may('ACL LIST'))) return warnings;
   if (!(await hasOtherAdministrator(database, admin))) throw unfit(admin, ONLY_SUPERUSER);
@@ -120,7 +120,7 @@ async function checkAccount(database: DatabaseSession, { connection }: Setup): P
 }
 
 const OPEN =
-  'Anybody can log in to this database without a password, as the user default: credentials protect nothing until an administrator runs ACL SETUSER default off.';
+  'This database accepts logins as the user default without a password: credentials protect nothing until an administrator runs ACL SETUSER default off.';
 
 async function letsAnybodyIn(database: DatabaseSession): Promise<boolean> {
   const [row] = await database.query('ACL GETUSER', ['default']);

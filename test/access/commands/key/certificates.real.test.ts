@@ -180,7 +180,7 @@ describe(`keys that are client certificates, on ${SERVER}`, () => {
   ])('have no %s, and say why', async (option, value) => {
     const ended = await key('issue', 'billing', '--holder', 'x', '--output', 'x.pem', option, value);
     expect(errorCode(ended)).toBe('usage');
-    expect(ended.stderr).toContain(`${option} is for secret ids only`);
+    expect(ended.stderr).toContain(`${option} applies only to AppRole secret IDs`);
   });
 
   it('have logins that the doctor finds and ends, where the reply was lost', async () => {
@@ -208,27 +208,25 @@ describe(`keys that are client certificates, on ${SERVER}`, () => {
     const before = await tokens();
     const doctor = await access('doctor', 'build.yaml', 'billing', 'other');
     expect(doctor.status, doctor.stdout + doctor.stderr).toBe(0);
-    expect(doctor.stdout.replaceAll(/(?<=made the key |among the )\w+/g, 'N')).toMatchInlineSnapshot(`
+    expect(doctor.stdout.replaceAll(/(?<=issued key |among the role's )\w+/g, 'N')).toMatchInlineSnapshot(`
       "auth/cert/certs/billing
-      ok       setup: the server has it as the file says
-      ok       issue: the server made the key N
+      ok       setup: the server matches the setup file
+      ok       issue: the server issued key N
       ok       login: the key can log in from this machine
-      ok       rights: as the file says, on 1 paths
-      ok       end: all that was made for this is revoked, and the server takes it no
-               more
-      ok       leftovers: none among the N keys of the role
+      ok       rights: capabilities match the setup file on 1 path
+      ok       end: all test credentials are revoked, as confirmed by the server
+      ok       leftovers: no leftover test keys among the role's N keys
 
       auth/cert/certs/other
-      ok       setup: the server has it as the file says
-      ok       issue: the server made the key N
-      ok       login: refused from this machine, which is right: the role is for
-               127.0.0.2
-      ok       rights: as the file says, on 1 paths
-      ok       end: all that was made for this is revoked, and the server takes it no
-               more
-      ok       leftovers: none among the N keys of the role
+      ok       setup: the server matches the setup file
+      ok       issue: the server issued key N
+      ok       login: login from this machine denied, as expected: the role is
+               restricted to 127.0.0.2
+      ok       rights: capabilities match the setup file on 1 path
+      ok       end: all test credentials are revoked, as confirmed by the server
+      ok       leftovers: no leftover test keys among the role's N keys
 
-      All roles work as they should.
+      All roles passed the checks.
       "
     `);
     const wire = await startCuttingProxy(live.cluster);
@@ -238,7 +236,7 @@ describe(`keys that are client certificates, on ${SERVER}`, () => {
     const again = await accessAs({ BAO_ADDR: wire.address }, 'doctor', 'build.yaml', 'billing');
     expect(again.status, again.stdout + again.stderr).toBe(0);
     // It ends TLS, as load balancers do.
-    expect(again.stdout).toContain('the server sees no client certificate');
+    expect(again.stdout).toContain('not tested: client certificates sent to');
     await Promise.all(lost);
     expect(await tokens()).toEqual(before);
     expect(await keysOf('quorate access doctor')).toEqual([]);

@@ -90,7 +90,7 @@ describe(`access key on ${SERVER}`, () => {
     const { asRoot } = await shared();
     expect((await asRoot('POST', 'sys/auth/approle/tune', { max_lease_ttl: '10d' })).status).toBe(204);
     const ended = await issue('short', 'short.key');
-    expect(ended.stderr.replaceAll(/\s+/g, ' ')).toContain('after 10d, not 30d');
+    expect(ended.stderr.replaceAll(/\s+/g, ' ')).toContain('after 10d instead of 30d');
     expect((await asRoot('POST', 'sys/auth/approle/tune', { max_lease_ttl: '768h' })).status).toBe(204);
   });
 
@@ -172,7 +172,7 @@ describe(`access key on ${SERVER}`, () => {
     void wire.cut({ ...issuing, fault: { kind: 'around', before } });
     const second = await late('second.key');
     expect(second.status, second.stderr).toBe(0);
-    expect(second.stderr.replaceAll(/\s+/g, ' ')).toContain('was revoked or has expired, and stays so');
+    expect(second.stderr.replaceAll(/\s+/g, ' ')).toContain('was revoked or has expired; issued a new key');
     expect((await logInFrom(bench, HOME, await read('first.key'))).status).toBeGreaterThanOrEqual(400);
     expect((await logInFrom(bench, HOME, await read('second.key'))).status).toBe(200);
     expect(await keysOf('raced')).toHaveLength(1);
@@ -187,7 +187,7 @@ describe(`access key on ${SERVER}`, () => {
     expect((await key({}, 'rotate', 'ci', '--holder', 'raced', '--output', 'rotated.key')).status).toBe(0);
     const again = await late('fourth.key');
     expect(await read('fourth.key')).toBe(await read('third.key'));
-    expect(again.stderr).toContain('somebody has rotated this key');
+    expect(again.stderr).toContain('this key has been rotated');
   });
 
   it('is another one where an earlier version of quorate died before it gave it to anybody', async () => {
@@ -272,7 +272,7 @@ describe(`access key on ${SERVER}`, () => {
     const [first] = await keysOf('plain');
     const ended = await key({}, 'revoke', 'ci', first?.accessor ?? '');
     expect(ended.status, ended.stderr).toBe(0);
-    expect(ended.stdout).toContain('end within 10m');
+    expect(ended.stdout).toContain('expire within 10m');
     expect((await logInFrom(bench, HOME, await read('plain.key'))).status).toBeGreaterThanOrEqual(400);
     expect(errorCode(await key({}, 'revoke', 'ci', first?.accessor ?? ''))).toBe('lease-unknown');
     const typed = await key({}, 'revoke', 'ci', await read('newer.key'));
