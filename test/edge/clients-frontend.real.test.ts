@@ -138,7 +138,7 @@ describe('the frontend for programs, at layer 7', () => {
     const due = await run('secrets', 'due', 'store');
     expect([due.status, due.stderr.replaceAll(/\s+/g, ' ')]).toEqual([
       5,
-      expect.stringContaining("not examined: store/ (the edge's clients frontend refuses its path)"),
+      expect.stringContaining("not checked: store/ (the edge's clients frontend refuses its path)"),
     ]);
   });
 

@@ -12,7 +12,7 @@ import { baoBinary } from '../support/server.ts';
 
 const SMOKE = join(import.meta.dirname, 'smoke');
 const SWAP_WARNING = 'cannot check swap';
-const DISK_WARNING = 'secret files are on disk';
+const DISK_WARNING = 'secret files are stored on disk';
 
 async function runSmoke(platform: readonly string[], node = process.execPath): Promise<Ended> {
   const folder = await folderOnEveryPlatform();

@@ -63,7 +63,7 @@ export function checkRestarts(run: ServiceRun, { startedAt, lifetimeMs, outages,
   for (const { text } of announced) {
     if (!/database\/read|secret\/app/.test(text)) problems.push(`a restart was needless: ${text}`);
   }
-  const users = run.messages.filter(({ text }) => /new credential of .*database\/read/.test(text)).length;
+  const users = run.messages.filter(({ text }) => /new credential for .*database\/read/.test(text)).length;
   const allowed = run.mode === 'reload' ? 0 : users + changes.length;
   if (restarts > allowed) problems.push(`${restarts} restarts, but only ${allowed} had a cause`);
   // Otherwise every needless restart could be excused by a needless database user.
@@ -128,7 +128,7 @@ export function checkAvailability(run: ServiceRun, { startedAt, lifetimeMs, outa
       ({ at, text }) =>
         at >= usedSince &&
         at <= from + ANNOUNCEMENT_DELAY_MS &&
-        new RegExp(`the credential of ${CREDENTIAL_NAMES[kind]} (?:ends in|has expired|is no longer valid)`).test(text),
+        new RegExp(`the credential for ${CREDENTIAL_NAMES[kind]} (?:expires in|has expired|is no longer valid)`).test(text),
     );
   // A client that backs off cannot notice the end of an outage at once, so one more lifetime counts as part of it.
   const findOutage = (period: DeadPeriod): Outage | undefined =>

@@ -137,7 +137,7 @@ async function followPlan(
 async function stopBetweenReplacements(run: ServiceRun, lifetimeMs: number): Promise<number | null> {
   const isFresh = (name: string): boolean =>
     run.messages.some(
-      ({ at, text }) => Date.now() - at < lifetimeMs / 2 && text.includes('new credential of') && text.includes(name),
+      ({ at, text }) => Date.now() - at < lifetimeMs / 2 && text.includes('new credential for') && text.includes(name),
     );
   const isQuiet = (): boolean => run.hasExited || Object.values(CREDENTIAL_NAMES).every(isFresh);
   // If no such moment comes, the verdicts show the reason.
