@@ -15,9 +15,9 @@ export function changesSummary(
   { differing, all, applied }: { readonly differing: number; readonly all: number; readonly applied: boolean },
 ): string {
   const { paint } = output;
-  if (differing === 0) return paint.good(`The server is as the file says (${all} things compared).`);
+  if (differing === 0) return paint.good(`The server matches the file (${all} resources compared).`);
   const count = `${differing} of ${all}`;
-  return applied ? paint.good(`Changed ${count} things, and read them back.`) : paint.bad(`${count} things differ.`);
+  return applied ? paint.good(`Changed and verified ${count} resources.`) : paint.bad(`${count} resources differ.`);
 }
 
 /** @throws QuorateError `cancelled` when the answer is no, `terminal-needed` where nobody can be asked. */

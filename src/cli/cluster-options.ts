@@ -3,16 +3,16 @@ import type { ClusterChoice } from './connect-cluster.ts';
 
 /** The options by which a command learns which servers are meant. */
 export const clusterOptions = {
-  cluster: { value: 'NAME', description: 'which cluster of quorate.yaml, where it describes several' },
-  peer: { value: 'NAME', repeat: true, description: 'only this peer; may be given several times' },
-  address: { value: 'URL', description: 'a single server that quorate.yaml does not describe' },
-  ca: { value: 'FILE', description: 'with --address: its certificate authority, a PEM file or a folder of them' },
+  cluster: { value: 'NAME', description: 'cluster to use, if quorate.yaml defines several' },
+  peer: { value: 'NAME', repeat: true, description: 'use only this peer (repeatable)' },
+  address: { value: 'URL', description: 'address of a server that is not in quorate.yaml' },
+  ca: { value: 'FILE', description: 'with --address: CA certificate file (PEM) or folder' },
   pin: { value: 'SHA256', description: "with --address: the SHA-256 of the server's certificate" },
 } as const;
 
 /** For commands that can work in a namespace. Without the option the environment's counts, as with `bao`. */
 export const namespaceOption = {
-  namespace: { value: 'PATH', description: 'in this namespace with a seal of its own, named from the root (OpenBao)' },
+  namespace: { value: 'PATH', description: 'full path of a sealable namespace to use (OpenBao)' },
 } as const;
 
 /** For commands that log in. */
@@ -20,7 +20,7 @@ export const loginOption = {
   login: {
     value: 'METHOD,...',
     description:
-      'how to log in, with the settings of auth in quorate.yaml as NAME=VALUE: jwt,role=ci,variable=ID_TOKEN',
+      'auth method and its settings, as under auth in quorate.yaml: jwt,role=ci,variable=ID_TOKEN',
   },
 } as const;
 

@@ -102,7 +102,7 @@ function defaultFormat({ env }: Streams): Format {
 function singleDash(words: readonly string[]): QuorateError | undefined {
   const flag = words.map((word) => /^-([a-z][a-z-]+)(=.*)?$/.exec(word)?.[1]).find((name) => name !== undefined);
   if (flag === undefined) return undefined;
-  return new QuorateError('usage', `-${flag} has one dash`, { hint: `Long options have two: --${flag}.` });
+  return new QuorateError('usage', `unknown option -${flag}`, { hint: `Long options take two dashes: --${flag}.` });
 }
 
 interface Unread {
@@ -124,7 +124,7 @@ async function usageError(error: CommanderError, { table, words, path, forgotten
   const [, kind, unknown = ''] = /^error: unknown (command|option) '([^']*)'/.exec(error.message) ?? [];
   const nested = kind === 'command' && path.length === 0 ? suggestNestedCommands(table, unknown) : undefined;
   const guess = nested ?? (forgotten ? undefined : suggestFormatOption(unknown)) ?? similar;
-  const separator = forgotten && error.code === 'commander.unknownOption' ? 'Write -- in front of the program. ' : '';
+  const separator = forgotten && error.code === 'commander.unknownOption' ? 'Put -- before the program to run. ' : '';
   const help = `${separator}See: quorate ${[...path, '--help'].join(' ')}`;
   return new QuorateError('usage', plainMessage(error), { hint: guess === undefined ? help : `${guess} ${help}` });
 }

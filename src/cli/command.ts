@@ -14,8 +14,8 @@ export interface OptionSpec {
 
 /** The options of every command, which the cli reads itself. */
 export const COMMON_OPTIONS = {
-  format: { value: 'FORMAT', choices: ['table', 'json', 'yaml'], description: 'how the result is printed' },
-  config: { value: 'FILE', description: 'another quorate.yaml' },
+  format: { value: 'FORMAT', choices: ['table', 'json', 'yaml'], description: 'output format' },
+  config: { value: 'FILE', description: 'configuration file (default: quorate.yaml)' },
 } as const satisfies Readonly<Record<string, OptionSpec>>;
 
 export interface ArgumentSpec {

@@ -50,8 +50,8 @@ export async function connectCluster(
   const namespace = (choice.namespace ?? readVariable(env, 'NAMESPACE') ?? '').replace(/^\/+|\/+$/g, '');
   // It goes into titles and records: nothing that was given in the wrong place may get there.
   if (namespace.split('/').some((part) => part !== '' && (!NAME.test(part) || isSecretLike(part)))) {
-    throw new QuorateError('usage', 'what is given for a namespace is not the name of one', {
-      hint: 'Names from the root on, such as team/a: letters, digits, dots, dashes.',
+    throw new QuorateError('usage', 'invalid namespace name', {
+      hint: 'Use the full path, such as team/a, with only letters, digits, dots and dashes.',
     });
   }
   return namespace === '' ? cluster : { ...cluster, namespace };
@@ -70,7 +70,7 @@ async function chosenCluster(
     if (choice.cluster !== undefined || choice.peer !== undefined) {
       throw new QuorateError(
         'usage',
-        '--address names a single server; --cluster and --peer name what quorate.yaml describes',
+        '--address cannot be combined with --cluster or --peer, which select from quorate.yaml',
       );
     }
     const peers = [choice.address].flat().map((address) => connectPeer(singleServer(address, choice, env, cwd)));
@@ -105,8 +105,8 @@ async function chosenCluster(
     return { name, policy, auth, config: { ...cluster, peers: all }, peers, ...defined({ passedOver }) };
   }
   if (surrounding === undefined || (choice.cluster ?? SINGLE) !== SINGLE) {
-    throw new QuorateError('cluster-unknown', 'no cluster is named, and there is no quorate.yaml here', {
-      hint: `Write a quorate.yaml, name one with --config, or give --address or ${cliVariable('ADDR')}.`,
+    throw new QuorateError('cluster-unknown', 'no cluster specified, and no quorate.yaml in the current folder', {
+      hint: `Create a quorate.yaml, pass --config or --address, or set ${cliVariable('ADDR')}.`,
     });
   }
   const settings = { ...settingsFor(surrounding.address, env), ...chooseProxy(env), ...flags(choice, cwd) };
@@ -130,8 +130,8 @@ export function singleServer(
   if (address === '') throw new QuorateError('usage', '--address is empty');
   // It goes onto the screen as the server's name.
   if (isSecretLike(address)) {
-    throw new QuorateError('usage', 'what is given for an address is not one, and is not shown', {
-      hint: 'Such as https://vault.example:8200. If it is a token or a share, treat it as compromised: it is in the history of your shell.',
+    throw new QuorateError('usage', 'invalid server address: the value looks like a secret, and is not shown', {
+      hint: "Use a URL such as https://vault.example:8200. If the value is a token or a share, treat it as compromised: it is in your shell's history.",
     });
   }
   return { ...settingsFor(address, env), ...chooseProxy(env), ...flags(choice, cwd) };
@@ -160,8 +160,8 @@ function choosePeers(peers: readonly PeerConfig[], names: readonly string[] | un
   if (names === undefined) return peers;
   const unknown = names.filter((name) => !peers.some((peer) => peer.name === name));
   if (unknown.length === 0) return peers.filter((peer) => names.includes(peer.name));
-  throw new QuorateError('cluster-unknown', `no peer is called ${unknown.join(', ')}`, {
-    hint: `The cluster has: ${peers.map((peer) => peer.name).join(', ')}.`,
+  throw new QuorateError('cluster-unknown', `unknown peer: ${unknown.join(', ')}`, {
+    hint: `The cluster's peers are: ${peers.map((peer) => peer.name).join(', ')}.`,
   });
 }
 

@@ -264,7 +264,7 @@ export async function createContext(
           const { endLogins } = await import('../vault/login/held.ts');
           for (const left of await endLogins(logins.splice(0))) {
             output.warn(
-              `quorate's own login is not known to be revoked, and works until it expires. Its accessor: ${left}`,
+              `could not confirm that quorate's own token was revoked; it may work until it expires. Accessor: ${left}`,
             );
           }
         }

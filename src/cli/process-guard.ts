@@ -67,11 +67,11 @@ export function guardProcess(guarded: Guarded): {
 /** Flags and variables are named, never their values. */
 function refusalOf({ execArgv, env }: Guarded): string | undefined {
   const flag = execArgv.find((one) => HOSTILE.test(one));
-  if (flag !== undefined) return `Node runs with ${flag.split('=')[0] ?? flag}, which can show secrets to others`;
+  if (flag !== undefined) return `Node.js was started with ${flag.split('=')[0] ?? flag}, which can expose secrets`;
   // NODE_DEBUG=http prints headers, and so tokens, from inside Node.
   const printing = ['NODE_DEBUG', 'NODE_DEBUG_NATIVE'].find((name) => (env[name] ?? '') !== '');
   if (printing !== undefined) return `${printing} is set, which can print secrets`;
   const options = (env['NODE_OPTIONS'] ?? '').split(/\s+/).filter((one) => one !== '');
   if (options.every((one) => HARMLESS.test(one))) return undefined;
-  return 'NODE_OPTIONS holds more than is known to be harmless, and can show secrets to others';
+  return 'NODE_OPTIONS contains an option that is not known to be safe and could expose secrets';
 }

@@ -5,5 +5,5 @@ import { QuorateError } from '../core/errors.ts';
 export function signalOf(text: string): NodeJS.Signals {
   const name = text.startsWith('SIG') ? text : `SIG${text}`;
   if (Object.hasOwn(constants.signals, name) && name !== 'SIGKILL' && name !== 'SIGSTOP') return name as NodeJS.Signals;
-  throw new QuorateError('usage', '--reload takes the name of a signal, such as SIGHUP or SIGUSR1');
+  throw new QuorateError('usage', '--reload must be a signal name, such as SIGHUP or SIGUSR1');
 }

@@ -110,7 +110,7 @@ export async function runProgram(context: Context, options: ProgramOptions, requ
         const callers = await context.programEnvironment(options['keep-token'] === true);
         const inherited = options.pristine === true ? { PATH: callers['PATH'] ?? '' } : callers;
         env = buildEnvironment(inherited, credentials, plain, (name) => {
-          if (!ignored.has(name)) warn(`${name} of the env file is ignored, because it would override a credential`);
+          if (!ignored.has(name)) warn(`${name} in the env file is ignored, because it would override a credential`);
           ignored.add(name);
         });
         const input = credentials.find((credential) => credential.input !== undefined)?.input;

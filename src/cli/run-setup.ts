@@ -85,7 +85,7 @@ export async function runSetup(context: Context, run: SetupRun): Promise<number>
   }
   if (count > 0 || again !== undefined) {
     await run.prepare?.();
-    await agree(context, run.yes, count === 0 && again !== undefined ? again : `Make ${count} changes?`);
+    await agree(context, run.yes, count === 0 && again !== undefined ? again : `Apply ${count} changes?`);
     await changeTargets(context, targets);
     await run.finish?.();
   }

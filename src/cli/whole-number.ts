@@ -4,5 +4,5 @@ import { QuorateError } from '../core/errors.ts';
 export function wholeNumber(text: string | undefined, option: string, least = 1): number {
   const number = Number(text);
   if (text !== undefined && /^\d{1,10}$/.test(text) && number >= least) return number;
-  throw new QuorateError('usage', `${option} wants a whole number from ${least} on`);
+  throw new QuorateError('usage', `${option} must be a whole number of at least ${least}`);
 }

@@ -13,19 +13,19 @@ import { haveOwnNames, namespacePath, shareName, walletSchema } from './wallets.
 /** The name that is looked for in the working folder when no `--config` is given. */
 export const CONFIG_FILE = 'quorate.yaml';
 
-const name = v.pipe(v.string(), v.regex(/^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/, 'letters, digits, dots, dashes'));
+const name = v.pipe(v.string(), v.regex(/^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/, 'expected only letters, digits, dots and dashes'));
 const whole = v.pipe(v.number(), v.integer(), v.minValue(0));
 
 const address = v.pipe(
   v.string(),
-  v.regex(/^(https:\/\/|http:\/\/|unix:\/\/\/)[^\s?#@]+$/, 'an address such as https://vault-1.example:8200'),
+  v.regex(/^(https:\/\/|http:\/\/|unix:\/\/\/)[^\s?#@]+$/, 'expected an address such as https://vault-1.example:8200'),
 );
 
 const peer = v.strictObject({
   name,
   address,
   'pin': v.optional(
-    v.pipe(v.string(), v.regex(/^sha256:[0-9a-f]{64}$/, 'sha256: and 64 lower-case hexadecimal digits')),
+    v.pipe(v.string(), v.regex(/^sha256:[0-9a-f]{64}$/, 'expected sha256: followed by 64 lower-case hexadecimal digits')),
   ),
   'server-name': v.optional(serverName),
 });
@@ -51,7 +51,7 @@ const clusterEntries = v.strictObject({
       v.string(),
       v.regex(
         /^(?:none|(?:https?|socks5h?):\/\/[^\s/?#@]+\/?)$/,
-        'none, or a URL such as http://proxy.example:3128; credentials belong in VAULT_PROXY_ADDR',
+        'expected none, or a URL such as http://proxy.example:3128; put credentials in VAULT_PROXY_ADDR',
       ),
     ),
   ),
@@ -59,12 +59,12 @@ const clusterEntries = v.strictObject({
   'auth': v.optional(authSchema, { method: 'token' }),
   'roster': v.optional(path),
   /** As `quorate status` shows it: another cluster under the same addresses is then refused. */
-  'cluster-id': v.optional(v.pipe(v.string(), v.uuid('the id of a cluster, as quorate status shows it'))),
+  'cluster-id': v.optional(v.pipe(v.string(), v.uuid('expected a cluster ID, as shown by quorate status'))),
   /** Those that have seals of their own, and the rosters of their shares. */
   'namespaces': v.optional(
     v.pipe(
       v.array(v.strictObject({ path: namespacePath, roster: v.optional(path) })),
-      v.check((list) => new Set(list.map((one) => one.path)).size === list.length, 'a namespace is named twice'),
+      v.check((list) => new Set(list.map((one) => one.path)).size === list.length, 'a namespace is listed twice'),
     ),
     [],
   ),
@@ -103,7 +103,7 @@ export const configSchema = v.pipe(
   v.strictObject({
     clusters: v.pipe(
       v.record(name, cluster),
-      v.check((clusters) => Object.keys(clusters).length > 0, 'no cluster is described'),
+      v.check((clusters) => Object.keys(clusters).length > 0, 'at least one cluster is required'),
     ),
     policy: v.optional(policy, {}),
     wallets: v.optional(
@@ -111,7 +111,7 @@ export const configSchema = v.pipe(
         v.record(shareName, wallet),
         v.check(
           (wallets) => haveOwnNames(wallets),
-          'two nodes get the same names on a server (WALLET-NODE, WALLET-NODE-operator): call one otherwise',
+          'two nodes would get the same policy and role names (WALLET-NODE, WALLET-NODE-operator): rename one',
         ),
       ),
       {},
@@ -125,7 +125,7 @@ export const configSchema = v.pipe(
   }),
   v.check(
     ({ clusters, edge }) => Object.keys(edge).every((key) => Object.hasOwn(clusters, key)),
-    'edge names a cluster that is not described',
+    'edge refers to a cluster that is not defined under clusters',
   ),
   v.check(
     ({ clusters, edge }) => Object.keys(edge).every((key) => clusters[key]?.kubernetes === undefined),
@@ -185,8 +185,8 @@ export function chooseCluster(
   if (chosen === undefined || found === undefined) {
     throw new QuorateError(
       'cluster-unknown',
-      named === undefined ? `${config.file} describes several clusters` : `${config.file} describes no such cluster`,
-      { hint: `Name one with --cluster: ${names.join(', ')}.` },
+      named === undefined ? `${config.file} defines several clusters` : `${config.file} does not define that cluster`,
+      { hint: `Select one with --cluster: ${names.join(', ')}.` },
     );
   }
   return { name: chosen, cluster: found };

@@ -10,16 +10,16 @@ const port = v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(65_535));
 const most = v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(1_000_000));
 const ip = v.pipe(
   v.string(),
-  v.check((text) => isIP(text) !== 0, 'an IP address such as 10.0.0.9'),
+  v.check((text) => isIP(text) !== 0, 'expected an IP address such as 10.0.0.9'),
 );
 const host = v.pipe(
   v.string(),
-  v.regex(/^[A-Za-z0-9][A-Za-z0-9.-]{0,252}$|^[0-9A-Fa-f:]{2,39}$/, 'a host or its address'),
+  v.regex(/^[A-Za-z0-9][A-Za-z0-9.-]{0,252}$|^[0-9A-Fa-f:]{2,39}$/, 'expected a host name or IP address'),
 );
 /** As a configuration of HAProxy or of a server can hold it. */
-const file = v.pipe(v.string(), v.regex(/^[\w./+@-]+$/, 'a path without blanks'));
+const file = v.pipe(v.string(), v.regex(/^[\w./+@-]+$/, 'expected a path without spaces or special characters'));
 /** Of the servers' API, without `/v1/`; a star at its end stands for anything. */
-const apiPath = v.pipe(v.string(), v.regex(/^[\w.-]+(?:\/[\w.-]+)*(?:\/?\*)?$/, 'a path such as auth/approle'));
+const apiPath = v.pipe(v.string(), v.regex(/^[\w.-]+(?:\/[\w.-]+)*(?:\/?\*)?$/, 'expected a path such as auth/approle'));
 
 const limit = (perMinute: number) =>
   v.optional(
@@ -32,13 +32,13 @@ const limit = (perMinute: number) =>
   );
 
 const oldest = (time: string) =>
-  v.optional(v.pipe(v.string(), v.regex(DURATION, 'a time such as 90s, 15m or 1h30m')), time);
+  v.optional(v.pipe(v.string(), v.regex(DURATION, 'expected a duration such as 90s, 15m or 1h30m')), time);
 const listName = v.pipe(
   v.string(),
-  v.regex(/^(?!(?:countries|trial)$)[a-z0-9][a-z0-9-]{0,62}$/, 'lower-case letters, digits, dashes'),
+  v.regex(/^(?!(?:countries|trial)$)[a-z0-9][a-z0-9-]{0,62}$/, 'expected only lower-case letters, digits and dashes'),
 );
 const codes = v.optional(
-  v.pipe(v.array(v.pipe(v.string(), v.regex(/^[A-Z]{2}$/, 'two capital letters, such as DE'))), v.minLength(1)),
+  v.pipe(v.array(v.pipe(v.string(), v.regex(/^[A-Z]{2}$/, 'expected a two-letter upper-case country code, such as DE'))), v.minLength(1)),
 );
 
 /** Whom the proxies refuse: networks in files that something else keeps up to date. */
@@ -54,7 +54,7 @@ const refuse = v.strictObject({
         only: codes,
         not: codes,
       }),
-      v.check(({ only, not }) => (only === undefined) !== (not === undefined), 'either only or not'),
+      v.check(({ only, not }) => (only === undefined) !== (not === undefined), 'set exactly one of "only" and "not"'),
     ),
   ),
 });
@@ -76,10 +76,10 @@ const clients = v.strictObject({
 
 /** Where the servers are pods. */
 const pods = v.strictObject({
-  namespace: v.pipe(v.string(), v.regex(/^[a-z0-9][a-z0-9-]{0,62}$/, 'lower-case letters, digits, dashes')),
+  namespace: v.pipe(v.string(), v.regex(/^[a-z0-9][a-z0-9-]{0,62}$/, 'expected only lower-case letters, digits and dashes')),
   labels: v.pipe(
     v.record(v.string(), v.string()),
-    v.check((labels) => Object.keys(labels).length > 0, 'without labels all pods of the namespace are meant'),
+    v.check((labels) => Object.keys(labels).length > 0, 'at least one label is required, or every pod in the namespace would match'),
   ),
 });
 

@@ -6,17 +6,17 @@ import { isFileContent } from '../core/secret-shapes.ts';
 const PART = '[A-Za-z0-9][A-Za-z0-9._-]{0,63}';
 const mount = v.pipe(
   v.string(),
-  v.regex(new RegExp(`^${PART}(?:/${PART}){0,4}$`), 'where the auth method is: letters, digits, dots, dashes, slashes'),
+  v.regex(new RegExp(`^${PART}(?:/${PART}){0,4}$`), "expected the auth method's mount path: letters, digits, dots, dashes and slashes"),
 );
-const name = v.pipe(v.string(), v.regex(new RegExp(`^${PART}$`), 'letters, digits, dots, dashes'));
+const name = v.pipe(v.string(), v.regex(new RegExp(`^${PART}$`), 'expected only letters, digits, dots and dashes'));
 /** A setting that names a file. */
 export const path = v.pipe(
   v.string(),
-  v.minLength(1, 'the name of a file'),
-  v.check((one) => !isFileContent(one), 'this holds a key, a certificate or a token itself, not the path of its file'),
+  v.minLength(1, 'expected a file path'),
+  v.check((one) => !isFileContent(one), 'expected a file path, but found a key, a certificate or a token'),
 );
-const text = v.pipe(v.string(), v.regex(/^[\x21-\x7e]{1,256}$/, 'visible ASCII without blanks'));
-const variable = v.pipe(v.string(), v.regex(/^[A-Za-z_][A-Za-z0-9_]{0,127}$/, 'the name of a variable'));
+const text = v.pipe(v.string(), v.regex(/^[\x21-\x7e]{1,256}$/, 'expected printable ASCII without spaces'));
+const variable = v.pipe(v.string(), v.regex(/^[A-Za-z_][A-Za-z0-9_]{0,127}$/, 'expected an environment variable name'));
 
 /** Where Kubernetes puts the token of a pod's own service account. */
 const SERVICE_ACCOUNT_TOKEN = '/var/run/secrets/kubernetes.io/serviceaccount/token';
@@ -35,7 +35,7 @@ const approle = v.pipe(
   }),
   v.check(
     (one) => exactlyOne(one['secret-id-file'], one['wrapped-secret-id-file']),
-    'either secret-id-file or wrapped-secret-id-file',
+    'set either secret-id-file or wrapped-secret-id-file',
   ),
 );
 
@@ -52,7 +52,7 @@ const jwt = v.pipe(
   }),
   v.check(
     (one) => exactlyOne(one['github-audience'], one.variable, one.file),
-    'one of github-audience, variable and file',
+    'set exactly one of github-audience, variable and file',
   ),
 );
 
@@ -66,7 +66,7 @@ const cert = v.pipe(
     certificate: v.optional(path),
     key: v.optional(path),
   }),
-  v.check((one) => (one.certificate === undefined) === (one.key === undefined), 'both certificate and key, or neither'),
+  v.check((one) => (one.certificate === undefined) === (one.key === undefined), 'set both certificate and key, or neither'),
 );
 
 /** How to log in: `auth` in `quorate.yaml`, and what `--login` says in one line. */
@@ -118,21 +118,21 @@ export function parseLogin(line: string, folder: string, option = '--login'): Au
   for (const part of parts) {
     const [, key, value] = /^([a-z-]+)=(.+)$/.exec(part) ?? [];
     if (key === undefined || value === undefined || Object.hasOwn(settings, key)) {
-      throw new QuorateError('usage', `${option} takes METHOD,NAME=VALUE,... with each name once`, { hint: HINT });
+      throw new QuorateError('usage', `${option} must have the form METHOD,NAME=VALUE,... without repeated names`, { hint: HINT });
     }
     settings[key] = value;
   }
   const result = v.safeParse(authSchema, settings);
   if (result.success) return withAbsoluteFiles(result.output, folder);
   const faults = result.issues.map(({ path: at, kind, message }) => {
-    const own = kind === 'validation' ? message : 'missing, or not known here';
+    const own = kind === 'validation' ? message : 'missing, or not valid for this auth method';
     const [key] = at ?? [];
     if (key === undefined) return own;
     const setting = String(key.key);
-    return setting === 'method' || !/^[a-z-]{1,30}$/.test(setting) ? 'no such method or setting' : `${setting}: ${own}`;
+    return setting === 'method' || !/^[a-z-]{1,30}$/.test(setting) ? 'unknown auth method or setting' : `${setting}: ${own}`;
   });
-  throw new QuorateError('usage', `${option} does not say how to log in: ${faults.join('; ')}`, { hint: HINT });
+  throw new QuorateError('usage', `invalid ${option}: ${faults.join('; ')}`, { hint: HINT });
 }
 
 const HINT =
-  'For example jwt,role=ci,github-audience=https://vault.example; the names are those of auth in quorate.yaml.';
+  'Use the settings under auth in quorate.yaml, for example jwt,role=ci,github-audience=https://vault.example.';

@@ -2,11 +2,11 @@ import * as v from 'valibot';
 
 /** What `quorate.yaml` says about the backup of a node's share: its custodians, and where its copies go. */
 
-const path = v.pipe(v.string(), v.regex(/^[^\p{Cc}]{1,1000}$/u, 'a path'));
+const path = v.pipe(v.string(), v.regex(/^[^\p{Cc}]{1,1000}$/u, 'expected a path'));
 
 export const regionName = v.pipe(
   v.string(),
-  v.regex(/^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/, 'the name of a region: letters, digits, dots, dashes'),
+  v.regex(/^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/, 'expected a region name: letters, digits, dots and dashes'),
 );
 
 const custodian = v.strictObject({
@@ -14,20 +14,20 @@ const custodian = v.strictObject({
     v.string(),
     v.maxLength(80),
     v.transform((name) => name.normalize('NFC')),
-    v.regex(/^[\p{L}\p{N}][\p{L}\p{N}\p{M} .'@_-]*$/u, "a name of letters, digits, spaces and . ' @ _ -"),
+    v.regex(/^[\p{L}\p{N}][\p{L}\p{N}\p{M} .'@_-]*$/u, "expected a name of letters, digits, spaces and . ' @ _ -"),
   ),
   pgp: v.strictObject({
     file: path,
     fingerprint: v.pipe(
       v.string(),
       v.transform((text) => text.replace(/\s+/g, '').toUpperCase()),
-      v.regex(/^[0-9A-F]{40}$/, 'the full fingerprint: 40 hexadecimal digits'),
+      v.regex(/^[0-9A-F]{40}$/, 'expected the full fingerprint: 40 hexadecimal digits'),
     ),
   }),
   /** The key that signs this custodian's drills and remote receipts. */
   ssh: v.optional(
     v.strictObject({
-      fingerprint: v.pipe(v.string(), v.regex(/^SHA256:[A-Za-z0-9+/]{43}$/, 'as ssh-keygen -l prints it: SHA256:...')),
+      fingerprint: v.pipe(v.string(), v.regex(/^SHA256:[A-Za-z0-9+/]{43}$/, 'expected a fingerprint as printed by ssh-keygen -l: SHA256:...')),
     }),
   ),
 });

@@ -7,20 +7,20 @@ import { backupSchema, regionName } from './wallet-backup.ts';
 
 const mount = v.pipe(
   v.string(),
-  v.regex(/^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/, 'the name of a mount: letters, digits, dots, dashes'),
+  v.regex(/^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/, 'expected a mount name: letters, digits, dots and dashes'),
 );
 /** Names of wallets, nodes and roles: they become segments of paths, and need no escaping in a policy. */
-export const shareName = v.pipe(v.string(), v.regex(/^[a-z0-9][a-z0-9-]{0,62}$/, 'lower-case letters, digits, dashes'));
+export const shareName = v.pipe(v.string(), v.regex(/^[a-z0-9][a-z0-9-]{0,62}$/, 'expected only lower-case letters, digits and dashes'));
 const text = v.pipe(v.string(), v.minLength(1));
 const texts = v.pipe(v.array(text), v.minLength(1));
-const duration = v.pipe(v.string(), v.regex(DURATION, 'a time such as 90s, 15m or 1h30m'));
+const duration = v.pipe(v.string(), v.regex(DURATION, 'expected a duration such as 90s, 15m or 1h30m'));
 
 /** A namespace, named from the root: `team/a`. */
 export const namespacePath = v.pipe(
   v.string(),
   v.regex(
     /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}(\/[A-Za-z0-9][A-Za-z0-9._-]{0,63}){0,9}$/,
-    'a namespace from the root on, such as team/a',
+    'expected a full namespace path, such as team/a',
   ),
 );
 
@@ -67,13 +67,13 @@ const role = v.variant('method', [
   }),
 ]);
 
-const program = v.pipe(v.string(), v.regex(/^\/[^\0\n]+$/, 'the absolute path of a program'));
+const program = v.pipe(v.string(), v.regex(/^\/[^\0\n]+$/, 'expected the absolute path of a program'));
 /** A program gets the share only where the file says so: one that was written for public data may log its input. */
 const verifier = v.union([program, v.strictObject({ program, 'reads-share': v.boolean() })]);
 
 const signingKey = v.pipe(
   v.string(),
-  v.regex(/^(?:ed25519|p256):[A-Za-z0-9+/]{43,88}={0,2}$/, 'a key as quorate shares enroll prints it'),
+  v.regex(/^(?:ed25519|p256):[A-Za-z0-9+/]{43,88}={0,2}$/, 'expected a key as printed by quorate shares enroll'),
 );
 
 /** A wallet; `auth` is the schema of a login. */
@@ -103,7 +103,7 @@ export function walletSchema<A extends v.GenericSchema>(auth: A) {
           'tls-root': v.optional(
             v.pipe(
               v.string(),
-              v.regex(/^[A-Za-z0-9+/]{200,8000}={0,2}$/, 'a certificate as quorate node tls --root prints it'),
+              v.regex(/^[A-Za-z0-9+/]{200,8000}={0,2}$/, 'expected a certificate as printed by quorate node tls --root'),
             ),
           ),
           /** How the node itself logs in; an operator logs in as the cluster says. */
@@ -113,7 +113,7 @@ export function walletSchema<A extends v.GenericSchema>(auth: A) {
           'role': v.optional(role),
         }),
       ),
-      v.check((nodes) => Object.keys(nodes).length >= 2, 'a wallet has two nodes at least'),
+      v.check((nodes) => Object.keys(nodes).length >= 2, 'a wallet needs at least two nodes'),
     ),
     /** Checks public commitments of schemes that quorate does not know. */
     'verifier': v.optional(verifier),
@@ -121,7 +121,7 @@ export function walletSchema<A extends v.GenericSchema>(auth: A) {
     'public-key': v.optional(
       v.pipe(
         v.string(),
-        v.regex(/^(?:0x)?(?:[0-9a-f]{2}){1,128}$/i, 'a public key in hexadecimal, in quotes'),
+        v.regex(/^(?:0x)?(?:[0-9a-f]{2}){1,128}$/i, 'expected a public key in hexadecimal, in quotes'),
         v.transform((hex) => hex.toLowerCase().replace(/^0x/, '')),
       ),
     ),

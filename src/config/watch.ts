@@ -6,18 +6,18 @@ import { authSchema, path, withAbsoluteFiles } from './logins.ts';
 /** What `quorate.yaml` says of `quorate watch`: which logs it follows, whom it tells, and what is to be expected. */
 
 const text = v.pipe(v.string(), v.minLength(1));
-const name = v.pipe(v.string(), v.regex(/^[a-z][a-z0-9-]{0,62}$/, 'lower-case letters, digits, dashes'));
+const name = v.pipe(v.string(), v.regex(/^[a-z][a-z0-9-]{0,62}$/, 'expected only lower-case letters, digits and dashes'));
 /** A date, which means its first moment in UTC, or a date and time. */
 const time = v.pipe(
   v.string(),
   v.regex(
     /^\d{4}-\d\d-\d\d(?:T\d\d:\d\d(?::\d\d)?(?:Z|[+-]\d\d:\d\d))?$/,
-    'a time such as 2027-01-31 or 2027-01-31T18:00Z',
+    'expected a time such as 2027-01-31 or 2027-01-31T18:00Z',
   ),
-  v.check((one) => !Number.isNaN(Date.parse(one)), 'a day of the calendar'),
+  v.check((one) => !Number.isNaN(Date.parse(one)), 'expected a valid calendar date'),
 );
 /** As in a policy: `+` is one part of a path, and `*` anything. */
-const apiPath = v.pipe(v.string(), v.regex(/^[^\s*]+(?:\*[^\s*]*){0,3}$/, 'a path such as kv/data/payroll/*'));
+const apiPath = v.pipe(v.string(), v.regex(/^[^\s*]+(?:\*[^\s*]*){0,3}$/, 'expected a path such as kv/data/payroll/*'));
 
 /** As audit logs name them. */
 const operation = v.picklist(['read', 'list', 'create', 'update', 'patch', 'delete']);
@@ -62,14 +62,14 @@ export const watchSchema = v.strictObject({
   'auth': v.optional(authSchema),
   'alertmanager': v.optional(
     v.strictObject({
-      'address': v.pipe(v.string(), v.regex(/^https?:\/\/[^\s?#@]+$/, 'an address such as http://127.0.0.1:9093')),
+      'address': v.pipe(v.string(), v.regex(/^https?:\/\/[^\s?#@]+$/, 'expected an address such as http://127.0.0.1:9093')),
       'ca': v.optional(path),
       /** For a proxy in front of it that wants one. */
       'token-file': v.optional(path),
     }),
   ),
   /** Where people find docs/watch.md; `#` and the rule's name are put behind it. */
-  'manual': v.optional(v.pipe(v.string(), v.regex(/^[^\s#]+$/, 'an address without #'))),
+  'manual': v.optional(v.pipe(v.string(), v.regex(/^[^\s#]+$/, 'expected a URL without a # fragment'))),
   /** How many spikes that are none people accept: with more of them, more is found. */
   'false-alarms-a-month': v.optional(v.pipe(v.number(), v.minValue(0.01), v.maxValue(1000)), 1),
   'exceptions': v.optional(v.array(exception), []),

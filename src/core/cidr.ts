@@ -19,10 +19,10 @@ function readNetwork(text: string): Network | undefined {
 
 /** Why servers would refuse it, or take it for something else. */
 function faultOf(text: string): string {
-  if (/(?:^|\.)0\d/.test(text)) return 'leave out zeros before a number: some programs take it for octal';
-  if (/\/\d+\./.test(text)) return 'give the length of the network, such as /24, in place of a mask';
-  if (text.includes('%')) return 'leave out the interface, after %';
-  return 'a network such as 10.20.0.0/16';
+  if (/(?:^|\.)0\d/.test(text)) return 'remove leading zeros: some programs read such numbers as octal';
+  if (/\/\d+\./.test(text)) return 'use a prefix length, such as /24, instead of a netmask';
+  if (text.includes('%')) return 'remove the IPv6 zone (% and the interface name)';
+  return 'expected a CIDR block such as 10.20.0.0/16';
 }
 
 /**
@@ -35,7 +35,7 @@ export const cidr = v.pipe(
     const network = readNetwork(dataset.value);
     if (network === undefined) addIssue({ message: faultOf(dataset.value) });
     else if (network.family === 'ipv6' && network.address.includes('.'))
-      addIssue({ message: 'write an IPv4 address as such, such as 10.0.0.1' });
+      addIssue({ message: 'use plain IPv4 notation, such as 10.0.0.1' });
     else return `${network.address}/${network.length}`;
     return NEVER;
   }),

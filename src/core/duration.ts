@@ -18,7 +18,7 @@ export function parseDuration(text: string): number | undefined {
 export function durationOption(name: string, text: string, examples: string, least = 0): number {
   const seconds = parseDuration(text);
   if (seconds !== undefined && seconds >= least) return seconds;
-  throw new QuorateError('usage', `--${name} takes a time such as ${examples}`);
+  throw new QuorateError('usage', `--${name} must be a duration such as ${examples}`);
 }
 
 /** Whole seconds in the two largest units that say something: `1h 30m`, `45s`, `0s`. */

@@ -83,8 +83,8 @@ export const isFileContent = (text: string): boolean => CONTENTS.some(([shape]) 
 export function contentGivenAsPath(path: string): string | undefined {
   const known = CONTENTS.find(([shape]) => shape.test(path));
   if (known !== undefined) return known[1];
-  if (isSecretWord(path) || placeLooksSecret(path)) return 'what looks like a share or a token';
-  return /[\r\n]/.test(path) ? 'text of several lines' : undefined;
+  if (isSecretWord(path) || placeLooksSecret(path)) return 'a value that looks like a share or a token';
+  return /[\r\n]/.test(path) ? 'multi-line text' : undefined;
 }
 
 /** Both cases, and no more slashes than random characters have. */

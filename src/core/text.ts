@@ -58,7 +58,7 @@ export function looseText(bytes: Uint8Array): string {
 export function decodeExactly(bytes: Uint8Array, name: string): string {
   const [encoding] = encodingOf(bytes);
   if (encoding !== 'UTF-8') {
-    throw new QuorateError('file-invalid', `${name} is in ${encoding}, which servers do not read`, {
+    throw new QuorateError('file-invalid', `${name} is encoded as ${encoding}, which the server cannot read`, {
       hint: 'Save it as UTF-8: iconv -f UTF-16 -t UTF-8 FILE > NEW',
     });
   }
@@ -151,11 +151,11 @@ function firstBadLine(text: Uint8Array): number {
 
 function notText(name: string, encoding: Encoding, line: number | undefined): QuorateError {
   if (encoding !== 'UTF-8' || line === undefined) {
-    return new QuorateError('file-invalid', `${name} begins as ${encoding} text and does not go on so`, {
-      hint: 'It is damaged, or no text. Save it as UTF-8.',
+    return new QuorateError('file-invalid', `${name} is not valid ${encoding} text`, {
+      hint: 'The file is corrupt or binary. Save it as UTF-8.',
     });
   }
-  return new QuorateError('file-invalid', `${name} is not UTF-8 text: line ${line} has other characters`, {
-    hint: 'It is binary, or in an older encoding (a code page). Save it as UTF-8, as every editor can.',
+  return new QuorateError('file-invalid', `${name} is not UTF-8 text: line ${line} has invalid bytes`, {
+    hint: 'The file is binary, or in a legacy encoding (a code page). Save it as UTF-8.',
   });
 }

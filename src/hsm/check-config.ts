@@ -65,7 +65,7 @@ export function checkConfig(
   const findings: Finding[] = [];
   if (config.seals.length === 0) {
     findings.push(
-      fault('seal', 'there is no seal stanza, so the server would use Shamir shares', 'quorate hsm config writes one.'),
+      fault('seal', 'there is no seal stanza, so the server would use Shamir shares', 'Generate one with quorate hsm config.'),
     );
   }
   findings.push(...severalSeals(config, active, server));
@@ -73,7 +73,7 @@ export function checkConfig(
     findings.push(
       warning(
         'seal',
-        `seal "${type}" is disabled (${place}): a migration${active.length === 0 ? ' to Shamir shares' : ''} is under way`,
+        `seal "${type}" is disabled (${place}): a migration${active.length === 0 ? ' to Shamir shares' : ''} is in progress`,
         'Remove it once every peer has been migrated.',
       ),
     );
@@ -104,17 +104,17 @@ function shapeOf({ type, nested, twice, settings, place }: SealEntry, server: Se
   const instead =
     type === 'pkcs11'
       ? `Remove it: the server reads ${variablesOf(server)}PIN from its environment, which systemd can read from a file of mode 0600 (EnvironmentFile=).`
-      : 'Use pin_file, best with a systemd credential.';
+      : 'Use pin_file, preferably with a systemd credential.';
   return [
-    ...nested.map((key) => fault('seal', `${key} is a block or a list (${place}), but a seal only takes text`)),
-    ...twice.map((key) => fault('seal', `${key} is given twice (${place})`)),
+    ...nested.map((key) => fault('seal', `${key} is a block or a list (${place}), but seal settings must be strings`)),
+    ...twice.map((key) => fault('seal', `${key} is set twice (${place})`)),
     ...[...settings]
       .filter(([key, value]) => /(?:^|_)pin$/.test(key) && !/^(?:file|env):\/\//.test(value))
       .map(([key]) =>
         warning(
           PIN_CHECK,
-          `${key} is in the configuration itself (${place})`,
-          `Anybody who can read the file has the PIN. ${instead}`,
+          `${key} is stored in the configuration in plaintext (${place})`,
+          `The PIN is exposed to every user who can read the file. ${instead}`,
         ),
       ),
   ];
@@ -131,7 +131,7 @@ function pluginFindings(
     const hint =
       type === 'pkcs11'
         ? 'OpenBao 2.7 and later needs a plugin for PKCS#11: see quorate hsm plugin install and quorate hsm config.'
-        : `quorate hsm plugin install prints the stanza, which has the same name as the seal.`;
+        : `Add the stanza that quorate hsm plugin install prints. Its name must match the seal's type.`;
     return [fault('plugin', `there is no plugin "kms" "${type}" stanza for the seal (${place})`, hint)];
   }
   if (server === 'vault') {
@@ -139,7 +139,7 @@ function pluginFindings(
       fault(
         'plugin',
         `this server does not support plugin "kms" stanzas (${plugin.place})`,
-        'They need OpenBao 2.6 or later.',
+        'Use OpenBao 2.6 or later.',
       ),
     ];
   }
@@ -149,11 +149,11 @@ function pluginFindings(
     // "cannot register several versions of plugin" (OpenBao 2.7.2)
     const places = [...others, plugin].map((one) => one.place).join(', ');
     findings.push(
-      fault('plugin', `there is more than one plugin "kms" "${plugin.name}" stanza (${places})`, 'Keep one.'),
+      fault('plugin', `there is more than one plugin "kms" "${plugin.name}" stanza (${places})`, 'Keep only one of these stanzas.'),
     );
   }
   if (pluginDirectory === undefined) {
-    findings.push(fault('plugin', 'plugin_directory is not set', 'Set it to the folder that the plugin is in.'));
+    findings.push(fault('plugin', 'plugin_directory is not set', 'Set it to the folder that contains the plugin.'));
   } else if (!isAbsolute(pluginDirectory)) {
     findings.push(fault('plugin', 'plugin_directory is not an absolute path'));
   }
@@ -161,12 +161,12 @@ function pluginFindings(
     if (plugin.image === undefined) findings.push(fault('plugin', `command is missing (${plugin.place})`));
   } else if (plugin.command.includes('/')) {
     findings.push(
-      fault('plugin', `command contains a / (${plugin.place})`, 'Give only the name of a file in plugin_directory.'),
+      fault('plugin', `command contains a / (${plugin.place})`, 'Set command to the name of a file in plugin_directory.'),
     );
   }
   if (!/^[0-9a-f]{64}$/i.test(plugin.sha256 ?? '')) {
     findings.push(
-      fault('plugin', `sha256sum is not a SHA-256 (${plugin.place})`, 'quorate hsm plugin install prints it.'),
+      fault('plugin', `sha256sum is not a SHA-256 digest (${plugin.place})`, 'Use the value that quorate hsm plugin install prints.'),
     );
   }
   return findings;
@@ -203,7 +203,7 @@ function serverSealFindings(seal: SealEntry, server: Server): Finding[] {
       fault('seal', `a pkcs11 seal has no setting ${JSON.stringify(key.slice(0, 40))} (${place})`),
     ),
     ...missing.map((key) => fault('seal', `${key} is missing (${place})`)),
-    ...(named ? [] : [fault('seal', `token_label is missing, or slot (${place})`)]),
+    ...(named ? [] : [fault('seal', `token_label is missing; set it or slot (${place})`)]),
     ...(hmacKey === undefined || Object.keys(hmacKey).length > 0
       ? []
       : [fault('seal', `hmac_key_label is missing: ${untried ?? ''} needs a second key, for an HMAC (${place})`)]),
@@ -218,7 +218,7 @@ function orInEnvironment(finding: Finding, seal: SealEntry, server: Server): Fin
   const key = shared ?? own;
   if (key === undefined) return finding;
   const name = variableOf(key, seal, server);
-  return warning(finding.code, finding.message, `This only works if ${name} is set in the environment of the server.`);
+  return warning(finding.code, finding.message, `Set it in the stanza, or set ${name} in the server's environment.`);
 }
 
 /** Of Vault Enterprise 1.16 and later, by its documentation. */
@@ -233,7 +233,7 @@ function severalSeals({ multiseal }: ServerConfig, active: readonly SealEntry[],
   const places = active.map(({ place }) => place).join(', ');
   const count = `${active.length} seals are active (${places})`;
   if (server !== 'vault') {
-    return [fault('seal', count, 'Keep one. In a migration, set disabled = true in the old one.')];
+    return [fault('seal', count, 'Keep only one seal. During a migration, set disabled = true in the old one.')];
   }
   if (!multiseal) {
     return [
@@ -254,11 +254,11 @@ function severalSeals({ multiseal }: ServerConfig, active: readonly SealEntry[],
         fault(
           'seal',
           `priority is missing or not a number (${place})`,
-          'Each of several seals needs one: 1 is tried first.',
+          'Set a priority for each seal; 1 is tried first.',
         ),
       ),
     ...[...twice].map((name) =>
-      fault('seal', `two seals are called ${JSON.stringify(name)} (${places})`, 'Give each its own name.'),
+      fault('seal', `two seals are named ${JSON.stringify(name)} (${places})`, 'Give each seal a unique name.'),
     ),
   ];
 }
@@ -273,7 +273,7 @@ export function overridingSettings({ settings }: SealEntry, given: readonly Give
     ...[...settings.keys()].filter((key) => key !== 'key_label' && /^(?:token\d+_)?key_(?:label|id)$/.test(key)),
     ...given
       .filter(({ key }) => /^key_(?:label|id)$/.test(key))
-      .map(({ variable }) => `${variable} (in the environment of the server)`),
+      .map(({ variable }) => `${variable} (in the server's environment)`),
   ];
 }
 
@@ -288,7 +288,7 @@ export function overridingVariables(
       warning(
         'environment',
         `${variable} overrides ${key} in the stanza (${place})`,
-        "Remove it from the server's environment, unless you want that.",
+        "Remove the variable from the server's environment, unless this is intended.",
       ),
     );
 }
@@ -298,5 +298,5 @@ function idleKeyLabel({ settings, place }: SealEntry): readonly Finding[] {
   const tokens = new Set([...settings.keys()].flatMap((key) => /^(token\d+)_/.exec(key)?.[1] ?? []));
   if (tokens.size === 0 || !settings.has('key_label')) return [];
   if (![...tokens].every((token) => (settings.get(`${token}_key_label`) ?? '') !== '')) return [];
-  return [warning('seal', `key_label is not used: each token has its own (${place})`, 'Keep one or the other.')];
+  return [warning('seal', `key_label is not used: each token has its own (${place})`, 'Remove either the shared key_label or the per-token ones.')];
 }

@@ -37,11 +37,11 @@ export async function examinePluginFile(
   const path = join(folder, plugin.command);
   const [around, file] = [await factsOf(folder), await factsOf(path)];
   if (around === undefined)
-    return [fault('plugin', `there is no folder ${folder}`, 'Create it, owned by root, with mode 755.')];
+    return [fault('plugin', `the folder ${folder} does not exist`, 'Create it, owned by root, with mode 755.')];
   if (file === undefined) {
     const isForeign = !plugin.command.startsWith(PLUGIN_FILE);
     const install = isForeign
-      ? "It is not quorate's plugin: install it as its documentation says."
+      ? "This is not quorate's plugin. Follow its own installation instructions."
       : `quorate hsm plugin install --dir ${folder}`;
     return [fault('plugin', `${path} does not exist`, install)];
   }
@@ -52,7 +52,7 @@ export async function examinePluginFile(
     findings.push(
       fault(
         'plugin',
-        `${path} is a link to ${real}: the server runs nothing outside this folder`,
+        `${path} is a link to ${real}: the server does not run files outside plugin_directory`,
         'Replace the link with the file itself.',
       ),
     );
@@ -62,13 +62,13 @@ export async function examinePluginFile(
     [path, file],
   ] as const) {
     if ((one.mode & OTHERS_WRITE) !== 0) {
-      findings.push(fault('plugin', `other users than its owner can write to ${name}`, `chmod go-w ${name}`));
+      findings.push(fault('plugin', `${name} is writable by users other than its owner`, `chmod go-w ${name}`));
     }
     if (user !== undefined && one.uid === user.uid && user.uid !== 0) {
-      findings.push(warning('plugin', `${user.name} owns ${name}, and could change it`, `chown root ${name}`));
+      findings.push(warning('plugin', `${user.name} owns ${name}, and could modify it`, `chown root ${name}`));
     }
     if (user !== undefined && !(may('execute', one, user) && may('read', one, user))) {
-      findings.push(fault('plugin', `${user.name} may not read and run ${name}`, `chmod 755 ${name}`));
+      findings.push(fault('plugin', `${user.name} cannot read and execute ${name}`, `chmod 755 ${name}`));
     }
   }
   if ((file.mode & 0o111) === 0) findings.push(fault('plugin', `${path} is not executable`, `chmod 755 ${path}`));
@@ -79,7 +79,7 @@ export async function examinePluginFile(
     findings.push(
       fault(
         'plugin',
-        `the SHA-256 of ${path} is not the one in sha256sum`,
+        `the SHA-256 of ${path} does not match sha256sum`,
         `If it is the right file, set sha256sum = "${is}"`,
       ),
     );
@@ -145,7 +145,7 @@ async function goRound(plugin: KmsPlugin, type: string): Promise<Finding> {
   const took = (performance.now() - start).toFixed(0);
   return Buffer.compare(back, plaintext) === 0
     ? ok(ROUND_TRIP_CHECK, `the plugin (type ${type}) encrypted and decrypted in ${took} ms`)
-    : fault(ROUND_TRIP_CHECK, 'the plugin did not decrypt what it had encrypted');
+    : fault(ROUND_TRIP_CHECK, 'the plugin could not decrypt its own ciphertext');
 }
 
 /** What a finding is about that says that the server needs a migration before this seal opens it. */
@@ -155,11 +155,11 @@ export const MIGRATION = 'migration';
 async function tryStored(plugin: KmsPlugin, type: string, stored: StoredSeal | undefined): Promise<readonly Finding[]> {
   if (stored === undefined) return [];
   if (stored.type !== type) {
-    const under = stored.type === 'shamir' ? 'unseal shares' : `a seal of type ${stored.type}`;
+    const under = stored.type === 'shamir' ? 'a Shamir seal' : `a seal of type ${stored.type}`;
     return [
       warning(
         MIGRATION,
-        `this server is still under ${under}: restarted with this configuration, it stays sealed until it is migrated`,
+        `this server still uses ${under}: after a restart with this configuration, it stays sealed until it is migrated`,
         'quorate ceremony new migrate-seal',
       ),
     ];
@@ -167,14 +167,14 @@ async function tryStored(plugin: KmsPlugin, type: string, stored: StoredSeal | u
   if (stored.blobs.length === 0) return [];
   try {
     for (const blob of stored.blobs) (await plugin.decrypt(blob)).fill(0);
-    return [ok(STORED_KEYS_CHECK, 'the plugin decrypts what this server has stored')];
+    return [ok(STORED_KEYS_CHECK, "the plugin decrypts the server's stored keys")];
   } catch (error) {
     rethrowBug(error);
     return [
       fault(
         STORED_KEYS_CHECK,
-        `the plugin cannot decrypt what this server has stored: ${error.message}`,
-        'If the server is still unsealed, do not restart or seal it. Put back the token or the key that is named here, or the stanza that the server was started with.',
+        `the plugin cannot decrypt the server's stored keys: ${error.message}`,
+        'If the server is still unsealed, do not restart or seal it. Restore the token or key named here, or the seal stanza that the server was started with.',
       ),
     ];
   }
@@ -209,8 +209,8 @@ function findingsOf(pid: number, { missing, away }: SealState): Finding[] {
       : [
           warning(
             'running',
-            `${who} is degraded: what the server has stored was encrypted without ${missing.join(', ')}`,
-            'Once all tokens respond, restart the servers, one peer at a time: a leader encrypts it again when it is unsealed.',
+            `${who} is degraded: the server's stored keys were encrypted without ${missing.join(', ')}`,
+            'Once all tokens respond, restart the peers one at a time: the active node re-encrypts the stored keys when it is unsealed.',
           ),
         ]),
     ...(away.length === 0 ? [] : [warning('running', `${who} gets no response from ${away.join(', ')}`)]),

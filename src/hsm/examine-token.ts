@@ -65,7 +65,7 @@ export async function examineToken(
     const as = user === undefined ? '' : `for ${user.name}: `;
     // A library shows no tokens to somebody who may not open their files or devices, or does not start.
     const isHidden = user !== undefined && ['hsm-token-missing', 'hsm-library-invalid'].includes(error.code);
-    const rights = isHidden ? ` If it works for you, ${user.name} may lack the right to its files or devices.` : '';
+    const rights = isHidden ? ` If it works for you, check that ${user.name} can access the token's files and devices.` : '';
     const isToCome = own?.generates === true && error.code === 'hsm-key-missing';
     const toCome = isToCome ? ' A new server creates it when it is initialised (generate_key).' : '';
     findings.push(
@@ -81,7 +81,7 @@ async function examineFile(about: CheckId, path: string, { user }: ExamineTools)
   return [
     fault(
       about,
-      `${user.name} may not read ${path}`,
+      `${user.name} cannot read ${path}`,
       `Give the user read access, or add the user to the file's group.`,
     ),
   ];
@@ -96,8 +96,8 @@ async function examinePin(
     const where =
       source.kind === 'environment' ? `the server's environment (${source.name})` : 'the configuration, or BAO_HSM_PIN';
     // Such a server reads no file; of a PIN in its configuration the check of that has warned.
-    if (own !== undefined) return source.kind === 'environment' ? [ok(PIN_CHECK, `it is in ${where}`)] : [];
-    return [warning(PIN_CHECK, `it is in ${where}`, 'A file is safer, ideally a systemd credential: use pin_file.')];
+    if (own !== undefined) return source.kind === 'environment' ? [ok(PIN_CHECK, `read from ${where}`)] : [];
+    return [warning(PIN_CHECK, `read from ${where}`, 'Use pin_file, preferably with a systemd credential: a file is safer.')];
   }
   const file = await factsOf(source.path);
   // Whoever reads the PIN next says so where there is none.
@@ -112,9 +112,9 @@ async function examinePin(
       ),
     ];
   }
-  if ((file.mode & 0o007) !== 0) return [fault(PIN_CHECK, `everybody may read ${source.path}`, `chmod 600 ${source.path}`)];
+  if ((file.mode & 0o007) !== 0) return [fault(PIN_CHECK, `${source.path} is world-readable`, `chmod 600 ${source.path}`)];
   if (user !== undefined && !may('read', file, user)) {
-    return [fault(PIN_CHECK, `${user.name} may not read ${source.path}`, `chown ${user.name} ${source.path}`)];
+    return [fault(PIN_CHECK, `${user.name} cannot read ${source.path}`, `chown ${user.name} ${source.path}`)];
   }
   return [ok(PIN_CHECK, `${source.path} (mode ${(file.mode & 0o777).toString(8)})`)];
 }

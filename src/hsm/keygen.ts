@@ -78,7 +78,7 @@ export async function generateKey(session: RemoteSession, request: KeyRequest): 
   const { type, label, bits } = request;
   const labelBytes = new TextEncoder().encode(label).length;
   if (labelBytes === 0 || labelBytes > LABEL_LIMIT) {
-    throw new QuorateError('usage', `a key's label has 1 to ${LABEL_LIMIT} bytes`);
+    throw new QuorateError('usage', `a key label must be 1 to ${LABEL_LIMIT} bytes long`);
   }
   const id = request.id ?? hex(randomBytes(ID_BYTES));
   await refuseTaken(session, label, id);
@@ -87,10 +87,10 @@ export async function generateKey(session: RemoteSession, request: KeyRequest): 
   const fault = await faultOf(session, halves, bits);
   if (fault !== undefined) throw await destroyed(session, halves, new QuorateError('hsm-key-unfit', fault));
   const made = judgeKeys(halves, new Set(halves))[0];
-  if (made === undefined) throw new QuorateError('bug', 'a key that was made was not judged');
+  if (made === undefined) throw new QuorateError('bug', 'the generated key was not evaluated');
   const unfit = made.faults.filter(({ severity }) => severity === 'unfit').map(({ text }) => text);
   if (unfit.length === 0) return withoutPast(made);
-  const error = new QuorateError('hsm-key-unfit', `the new key is unfit: ${unfit.join('; ')}`);
+  const error = new QuorateError('hsm-key-unfit', `the new key is unsuitable for a seal: ${unfit.join('; ')}`);
   throw await destroyed(session, halves, error);
 }
 
@@ -112,7 +112,7 @@ async function refuseTaken(session: RemoteSession, label: string, id: string): P
   if (taken === undefined) return;
   const what = taken.label === label ? `a key with the label "${label}"` : `a key with the id ${id} ("${taken.label}")`;
   throw new QuorateError('hsm-key-exists', `the token already has ${what}`, {
-    hint: 'If two keys have the same name, a server may use either. quorate hsm inspect shows the existing one.',
+    hint: 'Choose another label or id: with duplicates, a server may use either key. quorate hsm inspect shows the existing one.',
   });
 }
 

@@ -28,7 +28,7 @@ export function pinWarning({ label, flags }: Token, { lastTry }: { readonly last
     });
   }
   if (flags.protectedPath) {
-    return `the PIN of ${named(label)} may have to be typed at the device (--without-pin), or here (Luna: the challenge secret)`;
+    return `the PIN of ${named(label)} may have to be entered on the device (--without-pin), or here (Luna: the challenge secret)`;
   }
   if (flags.userPinCountLow) return `${named(label)} has had wrong PINs since the last login`;
   return undefined;
@@ -59,7 +59,7 @@ export async function loginOnce(
     const now = await library.refresh(token).catch(() => undefined);
     if (now === undefined) throw error;
     throw new QuorateError(error.code, error.message, {
-      hint: `${nearness(now.flags)} Make sure of the PIN before you try again.`,
+      hint: `${nearness(now.flags)} Check the PIN before you try again.`,
     });
   }
 }
@@ -67,8 +67,8 @@ export async function loginOnce(
 function nearness(flags: Token['flags']): string {
   if (flags.userPinLocked) return 'The PIN is now locked: only the security officer can set a new one.';
   if (flags.userPinFinalTry) return 'One more wrong PIN locks the token.';
-  if (flags.userPinCountLow) return 'The token counted this attempt, and locks the PIN after a few.';
-  return 'It is not known after how many wrong PINs the token locks.';
+  if (flags.userPinCountLow) return 'The token counted this attempt, and locks the PIN after a few failures.';
+  return 'The number of attempts left before the token locks is unknown.';
 }
 
 const named = (label: string): string => `token "${label}"`;

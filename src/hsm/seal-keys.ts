@@ -20,7 +20,7 @@ function describeKeyChoice({ label, id }: KeyChoice): string {
 export function parseKeyId(text: string): string {
   const digits = text.replace(/^0x/i, '').toLowerCase();
   if (/^(?:[0-9a-f]{2}){1,64}$/.test(digits)) return digits;
-  throw new QuorateError('usage', 'a key id is hexadecimal, with two digits for each byte: 01af');
+  throw new QuorateError('usage', 'a key id must be hexadecimal, with two digits per byte, such as 01af');
 }
 
 /** How many keys a message names. */
@@ -65,7 +65,7 @@ export async function findKey(session: RemoteSession, choice: KeyChoice): Promis
   if (others.length > 0) {
     throw new QuorateError(
       'hsm-key-ambiguous',
-      `there are ${fitting.length} keys, not one: ${describeKeyChoice(choice)}`,
+      `${fitting.length} keys match: ${describeKeyChoice(choice)}`,
       {
         hint: `Choose one by its id: ${fitting
           .slice(0, NAMED)
@@ -85,10 +85,10 @@ async function whatIsThere(session: RemoteSession): Promise<string> {
     const { label, id } = await session.describeKey({ handle });
     names.add(label === '' ? `(id ${hex(id)})` : `"${label}"`);
   }
-  if (names.size === 0) return 'It has no keys: quorate hsm keygen creates one.';
+  if (names.size === 0) return 'The token has no keys. Create one with quorate hsm keygen.';
   const shown = [...names].slice(0, NAMED);
   const more = handles.length > 2 * NAMED || names.size > NAMED ? ' and more: quorate hsm inspect lists them all' : '';
-  return `It has ${shown.join(', ')}${more}.`;
+  return `Available keys: ${shown.join(', ')}${more}.`;
 }
 
 /** Whether a value is protected is seen by asking for it, where the token does not call it sensitive. */
@@ -206,23 +206,23 @@ function faultsOf(key: KeyInfo, publicKey: KeyInfo | undefined, isKept: boolean)
     faults.push(keyWarning(`its value was unprotected before: ${COPIES}`));
   }
   if (flags.local === false)
-    faults.push(keyWarning(`the token does not say that it generated the key, which some never do: ${COPIES}`));
+    faults.push(keyWarning(`the token does not report that it generated the key (some tokens never do): ${COPIES}`));
   if (flags.private === false) faults.push(keyWarning('it can be used without the PIN'));
-  if (flags.token === false) faults.push(unfit('it only exists during a session'));
+  if (flags.token === false) faults.push(unfit('it is a session key, not stored on the token'));
   const opensOthers = flags.decrypt === true && flags.wrap === true;
   if (opensOthers)
     faults.push(keyWarning('with both wrap and decrypt, it can be used to extract other keys of the token'));
   const wide = WIDE.filter((flag) => flags[flag] === true && !(opensOthers && flag === 'wrap'));
-  if (wide.length > 0) faults.push(keyWarning(`it may also ${wide.join(', ')}`));
+  if (wide.length > 0) faults.push(keyWarning(`it is also allowed to ${wide.join(', ')}`));
   if (type === 'AES') {
-    if (flags.encrypt !== true || flags.decrypt !== true) faults.push(unfit('it may not both encrypt and decrypt'));
+    if (flags.encrypt !== true || flags.decrypt !== true) faults.push(unfit('it is not allowed to both encrypt and decrypt'));
     if (bits !== undefined && bits < AES_WANTED) faults.push(keyWarning(`it has ${bits} bits; AES-256 is recommended`));
   } else if (type === 'RSA') {
-    if (flags.decrypt !== true) faults.push(unfit('it may not decrypt'));
+    if (flags.decrypt !== true) faults.push(unfit('it is not allowed to decrypt'));
     // quorate-kms makes the public key of what the private one tells; OpenBao's own plugins want the object.
     if (publicKey === undefined)
-      faults.push(keyWarning("its public key is not on this token, which the servers' own seals need"));
-    if (bits !== undefined && bits < RSA_LEAST) faults.push(unfit(`${bits} bits are too few`));
+      faults.push(keyWarning("its public key is not on this token, but the built-in pkcs11 seals need it"));
+    if (bits !== undefined && bits < RSA_LEAST) faults.push(unfit(`the key size of ${bits} bits is too small`));
     else if (bits !== undefined && bits < RSA_WANTED)
       faults.push(keyWarning(`it has ${bits} bits; 3072 or more are recommended`));
   } else {
@@ -235,7 +235,7 @@ const unfit = (text: string): KeyFault => ({ severity: 'unfit', text });
 const keyWarning = (text: string): KeyFault => ({ severity: 'warning', text });
 
 function told(value: boolean | undefined, words: string, attribute: string): string {
-  return value === undefined ? `the token does not say whether it is ${attribute}` : words;
+  return value === undefined ? `the token does not report whether it is ${attribute}` : words;
 }
 
 /** `0a1b`, for CKA_ID. */

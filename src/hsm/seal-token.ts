@@ -28,7 +28,7 @@ export function readSealPin({ pin: source }: TokenSettings, { env }: SealTools):
     if (source.kind !== 'file' || !isCredential(source.path, env) || !isQuorateError(error, 'file-missing'))
       throw error;
     throw new QuorateError('file-missing', `the systemd credential ${basename(source.path)} does not exist`, {
-      hint: 'Give the folder with the credentials of the running server: --credentials /run/credentials/openbao.service. While the server is stopped, give any folder that has the PIN in a file of that name.',
+      hint: "Pass the running server's credentials folder: --credentials /run/credentials/openbao.service. If the server is stopped, pass any folder that has the PIN in a file of that name.",
     });
   }
 }

@@ -130,7 +130,7 @@ function flagOf(value: HclValue, what: string): boolean {
     if (['1', 't', 'T', 'TRUE', 'true', 'True'].includes(value)) return true;
     if (['', '0', 'f', 'F', 'FALSE', 'false', 'False'].includes(value)) return false;
   }
-  throw new QuorateError('document-invalid', `${what} is neither true nor false`);
+  throw new QuorateError('document-invalid', `${what} must be true or false`);
 }
 
 function valueOf(body: HclObject, key: string): HclValue | undefined {

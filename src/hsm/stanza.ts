@@ -43,7 +43,7 @@ const MECHANISMS = { 'aes-gcm': '0x1087', 'rsa-oaep': '0x0009' } as const;
  */
 export function sealStanza({ server, tokens, threshold }: SealStanza): string[] {
   const [first] = tokens;
-  if (first === undefined) throw new QuorateError('bug', 'a seal without a token');
+  if (first === undefined) throw new QuorateError('bug', 'the seal has no token');
   if (server !== 'openbao') {
     if (tokens.length > 1) {
       throw new QuorateError('usage', 'a seal with several tokens needs OpenBao 2.7 or later, with quorate-kms');

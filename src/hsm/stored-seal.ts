@@ -29,6 +29,6 @@ export async function readStoredSeal(folder: string): Promise<StoredSeal | undef
     return { type, blobs: KEYS.flatMap((key) => stored.get(key) ?? []).map(readBlob) };
   } catch {
     // Whatever it was might quote what is stored.
-    throw new QuorateError('file-invalid', 'what the server has stored about its seal is not understood');
+    throw new QuorateError('file-invalid', "cannot parse the seal configuration in the server's storage");
   }
 }

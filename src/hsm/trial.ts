@@ -49,7 +49,7 @@ export async function tryKey(
   if (mechanism === undefined) {
     const why = key.faults.filter(({ severity }) => severity === 'unfit').map(({ text }) => text);
     throw new QuorateError('hsm-key-unfit', `key "${key.label}" is not suitable for a seal: ${why.join('; ')}`, {
-      hint: 'quorate hsm keygen creates one that is.',
+      hint: 'Create a suitable key with quorate hsm keygen.',
     });
   }
   // Not by what the token lists: some list what they do not do, and some do more.
@@ -66,7 +66,7 @@ export async function tryKey(
 function withOtherHash(error: unknown, hash: OaepHash): unknown {
   if (!isQuorateError(error, 'hsm-mechanism-missing') || hash === 'sha1') return error;
   return new QuorateError(error.code, error.message, {
-    hint: `The token may support RSA-OAEP with another hash than ${hash}: try quorate hsm test --oaep-hash sha1. If that works, the seal stanza needs rsa_oaep_hash = "sha1".`,
+    hint: `The token may support RSA-OAEP with a hash other than ${hash}: try quorate hsm test --oaep-hash sha1. If that works, the seal stanza needs rsa_oaep_hash = "sha1".`,
   });
 }
 
@@ -135,7 +135,7 @@ async function trial<Text>(
 function compare(plaintext: Uint8Array, back: Uint8Array): void {
   const same = Buffer.compare(plaintext, back) === 0;
   back.fill(0);
-  if (!same) throw new QuorateError('hsm-failed', 'the token did not decrypt what it had encrypted');
+  if (!same) throw new QuorateError('hsm-failed', 'the token could not decrypt its own ciphertext');
 }
 
 async function mustRefuse(what: string, work: () => Promise<Uint8Array>): Promise<void> {
@@ -149,7 +149,7 @@ async function mustRefuse(what: string, work: () => Promise<Uint8Array>): Promis
 }
 
 const untrustworthy = (what: string): QuorateError =>
-  new QuorateError('hsm-failed', what, { hint: 'Do not use this token for a seal, and tell its vendor.' });
+  new QuorateError('hsm-failed', what, { hint: 'Do not use this token for a seal, and report the problem to its vendor.' });
 
 const flipped = (bytes: Uint8Array, at: number): Uint8Array =>
   bytes.map((byte, index) => (index === at ? byte ^ 1 : byte));

@@ -80,7 +80,7 @@ describe('a command line', () => {
   });
 
   it.each([
-    ['runs x sh -c true', 125, 'Write -- in front of the program. See: quorate runs --help'],
+    ['runs x sh -c true', 125, 'Put -- before the program to run. See: quorate runs --help'],
     ['runs x -c -- sh', 125, 'See: quorate runs --help'],
     ['verb x sh -c true', 1, 'See: quorate verb --help'],
   ])('%s: an unknown option may be that of a program to run', async (line, exit, hint) => {

@@ -16,14 +16,14 @@ it.each([
 
 it.each([
   ['010.0.0.5/24', 'octal'],
-  ['10.0.0.0/255.255.255.0', 'in place of a mask'],
+  ['10.0.0.0/255.255.255.0', 'instead of a netmask'],
   ['fe80::1%eth0', 'the interface'],
-  ['::ffff:10.0.0.1', 'IPv4 address as such'],
-  ['10.0.0/24', 'a network such as'],
-  ['10.0.0.0/33', 'a network such as'],
-  ['fd00::/129', 'a network such as'],
-  ['10.0.0.0/8/8', 'a network such as'],
-  ['edge.example', 'a network such as'],
+  ['::ffff:10.0.0.1', 'plain IPv4 notation'],
+  ['10.0.0/24', 'a CIDR block such as'],
+  ['10.0.0.0/33', 'a CIDR block such as'],
+  ['fd00::/129', 'a CIDR block such as'],
+  ['10.0.0.0/8/8', 'a CIDR block such as'],
+  ['edge.example', 'a CIDR block such as'],
 ])('refuses %s, and says why', (text, says) => {
   expect(v.safeParse(cidr, text).issues?.[0].message).toContain(says);
 });

@@ -39,18 +39,18 @@ describe('text', () => {
   it('of an older code page is refused with its line, and not repeated', () => {
     const bytes = Buffer.from('a: 1\nname: J\u00f6rg\n', 'latin1');
     expect(refusal(() => decodeText(bytes, 'x.yaml'))).toBe(
-      'file-invalid: x.yaml is not UTF-8 text: line 2 has other characters',
+      'file-invalid: x.yaml is not UTF-8 text: line 2 has invalid bytes',
     );
   });
 
   it('that only begins as UTF-16 is refused', () => {
     for (const bytes of [Buffer.from('\ufeffab\ud800', 'utf16le'), Buffer.from('\ufeffab', 'utf16le').subarray(0, 5)])
-      expect(refusal(() => toUtf8(bytes, 'x'))).toMatch(/^file-invalid: x begins as UTF-16LE/);
+      expect(refusal(() => toUtf8(bytes, 'x'))).toMatch(/^file-invalid: x is not valid UTF-16LE/);
   });
 
   it('for a server is what the server would read', () => {
     expect(decodeExactly(Buffer.from('\ufeffa'), 'x')).toBe('\ufeffa');
-    expect(refusal(() => decodeExactly(Buffer.from('\ufeffa', 'utf16le'), 'x'))).toMatch(/UTF-16LE, which servers/);
+    expect(refusal(() => decodeExactly(Buffer.from('\ufeffa', 'utf16le'), 'x'))).toMatch(/UTF-16LE, which the server cannot read/);
   });
 
   it('as a word has no blanks around it', () => {

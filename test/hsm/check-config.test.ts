@@ -132,7 +132,7 @@ describe('the check of a configuration', () => {
       [
         'fault: plugin_directory is not an absolute path',
         'fault: command contains a / (bao.hcl:2)',
-        'fault: sha256sum is not a SHA-256 (bao.hcl:2)',
+        'fault: sha256sum is not a SHA-256 digest (bao.hcl:2)',
       ],
     ],
     [
@@ -140,7 +140,7 @@ describe('the check of a configuration', () => {
       PLUGIN + SEAL.replace('lib = "/x.so"', 'lib = "x.so"\n  tokens = [1]\n  what = "x"'),
       'openbao',
       [
-        'fault: tokens is a block or a list (bao.hcl:6), but a seal only takes text',
+        'fault: tokens is a block or a list (bao.hcl:6), but seal settings must be strings',
         'fault: unknown key "what" (bao.hcl:6)',
         'fault: lib is not an absolute path (bao.hcl:6)',
       ],
@@ -149,26 +149,26 @@ describe('the check of a configuration', () => {
       'a PIN in it',
       PLUGIN + SEAL.replace('pin_file = "/pin"', 'pin = "hunter2"'),
       'openbao',
-      ['warning: pin is in the configuration itself (bao.hcl:6)'],
+      ['warning: pin is stored in the configuration in plaintext (bao.hcl:6)'],
     ],
     [
       'a migration',
       `${PLUGIN + SEAL}seal "awskms" {\n disabled = "true"\n}`,
       'openbao',
-      ['warning: seal "awskms" is disabled (bao.hcl:12): a migration is under way'],
+      ['warning: seal "awskms" is disabled (bao.hcl:12): a migration is in progress'],
     ],
     [
       'a migration to Shamir shares',
       PLUGIN + SEAL.replace('lib', 'disabled = "true"\n  lib'),
       'openbao',
-      ['warning: seal "quorate-kms" is disabled (bao.hcl:6): a migration to Shamir shares is under way'],
+      ['warning: seal "quorate-kms" is disabled (bao.hcl:6): a migration to Shamir shares is in progress'],
     ],
     [
       'what is wrong with the seal that is left, and with the plugin of both once',
       PLUGIN.replace('"/p"', '"p"') + SEAL + SEAL.replace('lib = "/x.so"', 'disabled = "true"'),
       'openbao',
       [
-        'warning: seal "quorate-kms" is disabled (bao.hcl:12): a migration is under way',
+        'warning: seal "quorate-kms" is disabled (bao.hcl:12): a migration is in progress',
         'fault: plugin_directory is not an absolute path',
         'fault: lib is missing: the path of the PKCS#11 library (bao.hcl:12)',
       ],
@@ -197,7 +197,7 @@ describe('the check of a configuration', () => {
       [
         'fault: a pkcs11 seal has no setting "key" (bao.hcl:1)',
         'fault: key_label is missing (bao.hcl:1)',
-        'fault: token_label is missing, or slot (bao.hcl:1)',
+        'fault: token_label is missing; set it or slot (bao.hcl:1)',
       ],
     ],
   ])('finds %s', (_what, text, server, expected) => {
@@ -229,7 +229,7 @@ describe('the check of a configuration', () => {
     if (seal === undefined) throw new Error('there is no seal');
     const given = environmentSettings({ BAO_HSM_KEY_LABEL: 'old', BAO_HSM_LIB: '/x.so', BAO_HSM_SERIAL: '' });
     expect(overridingSettings(seal, given)).toEqual([
-      ...['token2_key_id', 'token1_key_label', 'BAO_HSM_KEY_LABEL (in the environment of the server)'],
+      ...['token2_key_id', 'token1_key_label', "BAO_HSM_KEY_LABEL (in the server's environment)"],
     ]);
     expect(overridingVariables(seal, given).map(({ message }) => message)).toEqual([
       'BAO_HSM_KEY_LABEL overrides key_label in the stanza (bao.hcl:1)',
@@ -279,7 +279,7 @@ describe('the check of a configuration', () => {
     ]);
     expect(faults(`enable_multiseal = "true"\n${seal('a')}${seal('a', 'priority = 1')}`, 'vault', known)).toEqual([
       'fault: priority is missing or not a number (bao.hcl:2)',
-      'fault: two seals are called "a" (bao.hcl:2, bao.hcl:9)',
+      'fault: two seals are named "a" (bao.hcl:2, bao.hcl:9)',
     ]);
     const { found } = checkConfig(config(`enable_multiseal = true\n${both}`), 'vault', {
       VAULT_HSM_LIB_south: '/y.so',

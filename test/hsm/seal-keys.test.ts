@@ -30,10 +30,10 @@ it('finds nothing wrong with a key as keygen makes it', () => {
 
 it.each<[Partial<Record<KeyFlag, boolean | undefined>>, string]>([
   [{ extractable: true }, 'unfit: the key can be extracted'],
-  [{ extractable: undefined }, 'unfit: the token does not say whether it is extractable'],
+  [{ extractable: undefined }, 'unfit: the token does not report whether it is extractable'],
   [{ sensitive: false }, 'unfit: its value is not protected'],
-  [{ decrypt: false }, 'unfit: it may not both encrypt and decrypt'],
-  [{ token: false }, 'unfit: it only exists during a session'],
+  [{ decrypt: false }, 'unfit: it is not allowed to both encrypt and decrypt'],
+  [{ token: false }, 'unfit: it is a session key, not stored on the token'],
 ])('%o makes a key unfit', (flags, fault) => {
   expect(judged(flags)).toEqual({ fit: 0, faults: [fault] });
 });
@@ -43,10 +43,10 @@ it.each<[Partial<Record<KeyFlag, boolean | undefined>>, string]>([
   [{ neverExtractable: false }, 'warning: it was extractable before: copies may exist'],
   [
     { local: false },
-    'warning: the token does not say that it generated the key, which some never do: copies may exist',
+    'warning: the token does not report that it generated the key (some tokens never do): copies may exist',
   ],
   [{ private: false }, 'warning: it can be used without the PIN'],
-  [{ sign: true, derive: true }, 'warning: it may also sign, derive'],
+  [{ sign: true, derive: true }, 'warning: it is also allowed to sign, derive'],
   [{ wrap: true }, 'warning: with both wrap and decrypt, it can be used to extract other keys of the token'],
 ])('%o is told, and no more', (flags, fault) => {
   expect(judged(flags)).toEqual({ fit: 1, faults: [fault] });

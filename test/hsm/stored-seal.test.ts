@@ -27,7 +27,7 @@ it('refuses what it does not understand, and quotes nothing of it', async () => 
     writeRaftDisk(folder, entries);
     await expect(readStoredSeal(folder)).rejects.toMatchObject({
       code: 'file-invalid',
-      message: 'what the server has stored about its seal is not understood',
+      message: "cannot parse the seal configuration in the server's storage",
     });
   }
 });

@@ -8,21 +8,21 @@ import { serverCli } from '../../vault/server-cli.ts';
 const FOREIGN: Readonly<Record<string, readonly [instead: string, meaning: string]>> = {
   'operator init': ['quorate init', 'initialises a new cluster'],
   'operator unseal': ['quorate unseal', 'unseals every sealed peer'],
-  'operator seal': ['quorate seal', 'seals every peer, once an unseal quorum is at hand'],
-  'operator rekey': ['quorate rotate-root-key', 'issues new unseal shares'],
-  'operator rotate-keys': ['quorate rotate-root-key', 'issues new unseal shares'],
+  'operator seal': ['quorate seal', 'seals every peer, after checking that enough unseal key shares are available'],
+  'operator rekey': ['quorate rotate-root-key', 'issues new unseal key shares'],
+  'operator rotate-keys': ['quorate rotate-root-key', 'issues new unseal key shares'],
   'operator generate-root': ['quorate root-token', 'uses a root token for one reviewed plan, then revokes it'],
   'operator rotate': ['quorate rotate-keyring', 'rotates the encryption key for new writes'],
   'operator key-status': ['bao operator key-status', 'shows the encryption key; quorate rotate-keyring rotates it'],
   'operator members': ['quorate status', 'shows every peer'],
-  'operator step-down': ['bao operator step-down', 'has the active peer step down; quorate has no command for it'],
+  'operator step-down': ['bao operator step-down', 'makes the active node step down; quorate has no equivalent'],
   'operator raft': ['bao operator raft', 'manages peers and snapshots; quorate recover restores a failed rotation'],
   'operator': ['quorate status', 'shows every peer; quorate help lists the commands'],
   'version': ['quorate --version', 'prints the version'],
-  'login': ['bao login', 'logs in, and quorate uses its token; or describe a login under auth in quorate.yaml'],
+  'login': ['bao login', 'saves a token that quorate uses; or configure an auth method under auth in quorate.yaml'],
   'read': ['bao read', 'reads a path; quorate db creds gets database credentials'],
   'lease': ['quorate db leases', 'lists database credentials; quorate db renew and quorate db revoke change them'],
-  'ssh': ['bao ssh', 'opens an SSH session; quorate has no command for it'],
+  'ssh': ['bao ssh', 'opens an SSH session; quorate has no equivalent'],
   'server': ['bao server', 'starts a server; quorate rehearse starts a temporary cluster'],
 };
 
@@ -49,6 +49,6 @@ export function foreignCommand(argv: readonly string[]): QuorateError | undefine
   }
   if (!NOT_HERE.includes(first)) return undefined;
   return new QuorateError('usage', `quorate has no command '${first}'`, {
-    hint: `It is one of the server's own program: bao ${first}, or vault ${first}.`,
+    hint: `Use the server's CLI: bao ${first}, or vault ${first}.`,
   });
 }

@@ -37,7 +37,7 @@ export function programOf(
     })
     .configureHelp({ subcommandTerm: (verb) => verb.name() })
     .commandsGroup('Other:')
-    .helpCommand('help [command...]', 'Explain a command');
+    .helpCommand('help [command...]', 'Show help for a command');
   addCommonOptions(program);
   addNames(program, table, reader);
   return program;

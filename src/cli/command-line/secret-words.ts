@@ -13,9 +13,9 @@ const SHARE = /^(?:[0-9a-f]{66}|[A-Za-z0-9+/]{44})$/i;
 const PROGRAM_ARGUMENTS = new Set(['CMD', 'COMMAND', 'WORD']);
 
 const HISTORY_ADVICE =
-  "If it is one, it is now in your shell's history. Delete that line (bash: history -d NUMBER; zsh: exit, then edit " +
+  "If it is a secret, it is now in your shell's history. Delete that line (bash: history -d NUMBER; zsh: exit, then edit " +
   '~/.zsh_history) and treat it as compromised: have the administrator rotate the shares or revoke the token. ' +
-  'Give a share at the hidden prompt or with --share-file.';
+  'Enter shares at the hidden prompt or with --share-file.';
 
 /**
  * Refuses, without repeating it, a share or a token in the place of something else, which errors, titles and records
@@ -58,7 +58,7 @@ function isSecretValue(word: string, type = ''): boolean {
 }
 
 function refusal(position: string): QuorateError {
-  return new QuorateError('usage', `${position}: this looks like a share or a token, and is not shown`, {
-    hint: `${HISTORY_ADVICE} If it names a file, begin with ./`,
+  return new QuorateError('usage', `${position}: the value looks like a share or a token, and is not shown`, {
+    hint: `${HISTORY_ADVICE} If it is a file name, prefix it with ./`,
   });
 }

@@ -17,7 +17,7 @@ const OFFER_NO_FILES = 4;
 
 const EVERYWHERE: Readonly<Record<string, OptionSpec>> = {
   ...COMMON_OPTIONS,
-  help: { description: 'help and examples' },
+  help: { description: 'show help and examples' },
 };
 
 /** The `completion` command, which prints the script for a shell, and answers when that script asks. */
@@ -25,12 +25,12 @@ export function completionOf(table: Table): Command {
   return defineCommand({
     arguments: [
       { name: 'SHELL', description: SHELLS.join(', ') },
-      { name: 'WORD', optional: true, variadic: true, description: 'used by the script itself' },
+      { name: 'WORD', optional: true, variadic: true, description: 'used internally by the completion script' },
     ],
     options: {},
     examples: [
-      { command: 'quorate completion bash > ~/.local/share/bash-completion/completions/quorate', text: 'for bash' },
-      { command: 'source <(quorate completion zsh)', text: 'for zsh, in ~/.zshrc' },
+      { command: 'quorate completion bash > ~/.local/share/bash-completion/completions/quorate', text: 'install completion for bash' },
+      { command: 'source <(quorate completion zsh)', text: 'enable completion for zsh (add to ~/.zshrc)' },
     ],
     async run(context, _values, [shell = '', ...words]) {
       if (shell === REQUEST) {
@@ -40,8 +40,8 @@ export function completionOf(table: Table): Command {
         return undefined;
       }
       if (!SHELLS.includes(shell)) {
-        throw new QuorateError('usage', 'completion is for another shell than those that there is a script for', {
-          hint: `Name one of ${SHELLS.join(', ')}.`,
+        throw new QuorateError('usage', 'completion is not available for this shell', {
+          hint: `Use one of ${SHELLS.join(', ')}.`,
         });
       }
       const { SCRIPTS } = await import('./completion-scripts.ts');

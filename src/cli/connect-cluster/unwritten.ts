@@ -82,8 +82,8 @@ function describeTls(
   if (settings.ca === undefined && settings.authorities !== undefined) {
     throw new QuorateError(
       'usage',
-      'BAO_CACERT_BYTES or VAULT_CACERT_BYTES holds the authority: quorate.yaml needs a file',
-      { hint: 'Write it to one: printenv VAULT_CACERT_BYTES > ca.pem. Then give --ca ca.pem.' },
+      'the CA certificate is in BAO_CACERT_BYTES or VAULT_CACERT_BYTES, but quorate.yaml needs a file',
+      { hint: 'Save it to a file: printenv VAULT_CACERT_BYTES > ca.pem. Then pass --ca ca.pem.' },
     );
   }
   const path = (name: string | undefined): string | undefined => (name === undefined ? undefined : resolve(cwd, name));

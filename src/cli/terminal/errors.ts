@@ -51,8 +51,8 @@ function asBug(error: unknown): QuorateError {
   if (error instanceof Error && error.name === 'AbortError') return new QuorateError('cancelled', 'interrupted');
   const kind = error instanceof Error ? error.name : typeof error;
   const place = error instanceof Error ? /\n\s+at (.*)/.exec(error.stack ?? '')?.[1] : undefined;
-  return new QuorateError('bug', `an internal error (${kind}${place === undefined ? '' : ` at ${place}`})`, {
-    hint: `Nothing is known to be lost; a ceremony can be resumed from its folder. Please report this. Exit ${EXIT.bug}.`,
+  return new QuorateError('bug', `internal error (${kind}${place === undefined ? '' : ` at ${place}`})`, {
+    hint: `Please report this bug. No data is known to be lost, and a ceremony can be resumed from its folder. Exit status ${EXIT.bug}.`,
   });
 }
 

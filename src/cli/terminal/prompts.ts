@@ -40,8 +40,8 @@ export function createPrompts({ stdin, stderr, signal, env = {} }: PromptStreams
   async function ask(question: Question, options: PromptOptions = {}): Promise<unknown> {
     options.signal?.throwIfAborted();
     if (!interactive) {
-      throw new QuorateError('terminal-needed', `there is no terminal to ask: ${question.message}`, {
-        hint: options.instead === undefined ? 'Run this command at a terminal.' : `Give ${options.instead} instead.`,
+      throw new QuorateError('terminal-needed', `cannot prompt without a terminal: ${question.message}`, {
+        hint: options.instead === undefined ? 'Run this command in a terminal.' : `Use ${options.instead} instead.`,
       });
     }
     const { default: inquirer } = await import('inquirer');
@@ -60,8 +60,8 @@ export function createPrompts({ stdin, stderr, signal, env = {} }: PromptStreams
       const name = error instanceof Error ? error.name : '';
       if (name === 'AbortPromptError' && !signal.aborted) options.signal?.throwIfAborted();
       if (name === 'AbortPromptError' && late?.aborted === true && !signal.aborted) {
-        throw new QuorateError('deadline-passed', `nobody has answered for ${inMinutes(patience)}`, {
-          hint: 'Go on when those who are needed are there. The limit: policy.longest-wait-minutes, or --longest-wait.',
+        throw new QuorateError('deadline-passed', `the prompt timed out after ${inMinutes(patience)}`, {
+          hint: 'Continue when the participants are present. To wait longer, set policy.longest-wait-minutes or --longest-wait.',
         });
       }
       if (name === 'ExitPromptError' || name === 'AbortPromptError') {
@@ -88,7 +88,7 @@ export function createPrompts({ stdin, stderr, signal, env = {} }: PromptStreams
       const why = strayAnswer(text, hidden);
       if (why !== undefined || !looksLikePassword(text) || text === doubted) return why;
       doubted = text;
-      return 'That looks like a password. If it is none, give it again.';
+      return 'That looks like a password. If it is not, enter it again.';
     };
     return {
       type: 'input',
@@ -158,8 +158,8 @@ export function createPrompts({ stdin, stderr, signal, env = {} }: PromptStreams
     ) => (await ask({ type: 'select', message, choices, pageSize: 12 }, options)) as T,
     typed: async (message, expected, options) => {
       const check = (text: string): true | string =>
-        text === expected || text === '' || `Type exactly: ${expected} (nothing to cancel)`;
-      await ask(visible(`${message} Type ${expected} to go on:`, { answers: [expected] }, check), options).then(
+        text === expected || text === '' || `Type exactly: ${expected} (leave empty to cancel)`;
+      await ask(visible(`${message} Type ${expected} to continue:`, { answers: [expected] }, check), options).then(
         (answer) => {
           if (answer !== expected) throw new QuorateError('cancelled', 'not confirmed; nothing was done');
         },

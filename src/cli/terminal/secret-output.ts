@@ -28,8 +28,8 @@ export function createSecretOutput(
 ): SecretOutput {
   const refuseTerminal = (): void => {
     if (terminal || !isatty(descriptor)) return;
-    throw new QuorateError('terminal-refused', 'a secret is not written to a terminal', {
-      hint: 'Send it on with a pipe, or name a new file for it with --output.',
+    throw new QuorateError('terminal-refused', 'refusing to write a secret to a terminal', {
+      hint: 'Pipe the output to a program, or write it to a new file with --output.',
     });
   };
   return {

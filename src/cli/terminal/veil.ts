@@ -118,7 +118,7 @@ export function createMemory(): Memory {
 
 /** Why an answer in free words is not taken at once: it may be a secret that went astray. */
 export function strayAnswer(text: string, hidden: Memory): string | undefined {
-  if (hidden.has(text)) return 'That was the answer to a hidden question, and is not taken. Answer this one.';
-  if (looksSecret(text)) return 'That looks like a share or a token, and is not taken. Answer in other words.';
+  if (hidden.has(text)) return 'Not accepted: you entered that at a hidden prompt. Answer this question instead.';
+  if (looksSecret(text)) return 'Not accepted: that looks like a share or a token. Rephrase your answer.';
   return undefined;
 }

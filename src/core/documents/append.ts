@@ -16,7 +16,7 @@ function appendEntries(text: string, path: readonly string[], addition: object):
   const document = parse(text, { version: '1.2', schema: 'core' });
   const at = path.length === 0 ? document.contents : document.getIn(path, true);
   if (!isCollection(at) || at.range === null || at.range === undefined) {
-    throw new QuorateError('bug', `there is nothing to add to at ${path.join('.')}`);
+    throw new QuorateError('bug', `no YAML map or list to append to at ${path.join('.')}`);
   }
   const last = at.items.at(-1);
   const end = endOf(isPair(last) ? (endOf(last.value) === undefined ? last.key : last.value) : last);

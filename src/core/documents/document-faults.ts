@@ -27,7 +27,7 @@ const EXPECTED: Readonly<Record<string, string>> = {
   record: 'expected a map',
   array: 'expected a list',
   integer: 'expected a whole number',
-  regex: 'not in the form that is expected here',
+  regex: 'invalid format',
   iso_timestamp: 'expected a time such as 2027-01-12T10:04:31Z',
 };
 
@@ -35,7 +35,7 @@ const EXPECTED: Readonly<Record<string, string>> = {
 export function describe(issue: Issue): string {
   const keys = (issue.path ?? []).map(({ key }) => key);
   const last = keys.at(-1);
-  if (isUnknownKey(issue)) return `${named(String(last))} is not a key that this knows${foreignLetter(String(last))}`;
+  if (isUnknownKey(issue)) return `${named(String(last))} is not a known key${foreignLetter(String(last))}`;
   if (isMissingKey(issue)) return `${named(String(last))} is missing`;
   const subject = typeof last === 'string' ? `${named(last)}: ` : '';
   const isStandard = issue.message.startsWith('Invalid ') && issue.message.endsWith(`eceived ${issue.received}`);
@@ -50,14 +50,14 @@ function otherwiseMeant({ type, input }: Issue): string {
   if (typeof input !== 'string') return '';
   if (type === 'boolean' && /^(?:yes|no|on|off|y|n)$/i.test(input)) return '; yes, no, on and off are text in YAML 1.2';
   if (type !== 'number') return '';
-  if (/^\d+$/.test(input)) return '; take the quotes away';
-  return /^[\p{Nd}.,_'\s]+$/u.test(input) ? ', in digits alone, with a point before decimals' : '';
+  if (/^\d+$/.test(input)) return '; remove the quotes';
+  return /^[\p{Nd}.,_'\s]+$/u.test(input) ? '; use only digits and a decimal point' : '';
 }
 
 /** Why a key that looks right is not: a letter of another script looks alike, or one is invisible. */
 function foreignLetter(key: string): string {
   const [letter] = /[^\x20-\x7e]/u.exec(key) ?? [];
-  return letter === undefined ? '' : `: ${characterCode(letter)} is no letter that keys have; type it anew`;
+  return letter === undefined ? '' : `: it contains the non-ASCII character ${characterCode(letter)}; retype it`;
 }
 
 /** A key as it is shown in a message; not what begins like a token, or has a run in it that no word is. */
@@ -68,29 +68,29 @@ export function named(key: string): string {
 
 /** The library's own messages may quote the text; these do not. */
 export const YAML_FAULTS: Readonly<Record<string, string>> = {
-  BAD_ALIAS: 'an alias (*) has no place here',
-  ALIAS_PROPS: 'an alias (*) has no place here',
-  BAD_DIRECTIVE: 'a directive (%) has no place here',
-  BAD_DQ_ESCAPE: 'an escape that YAML does not know; use single quotes for text with backslashes',
-  BAD_INDENT: 'the indentation does not fit',
+  BAD_ALIAS: 'YAML aliases (*) are not allowed',
+  ALIAS_PROPS: 'YAML aliases (*) are not allowed',
+  BAD_DIRECTIVE: 'YAML directives (%) are not allowed',
+  BAD_DQ_ESCAPE: 'invalid escape sequence; use single quotes for text with backslashes',
+  BAD_INDENT: 'incorrect indentation',
   BAD_SCALAR_START: 'text cannot start with this character; put it in quotes',
-  BLOCK_AS_IMPLICIT_KEY: 'a nested map must start on a line of its own; or put text with ": " in quotes',
-  BLOCK_IN_FLOW: 'a block has no place inside { } or [ ]',
+  BLOCK_AS_IMPLICIT_KEY: 'a nested map must start on a new line; put text that contains ": " in quotes',
+  BLOCK_IN_FLOW: 'block syntax is not allowed inside { } or [ ]',
   MISSING_CHAR: 'a character is missing: a closing quote or bracket, a comma, a colon, or a space after one',
-  MULTILINE_IMPLICIT_KEY: 'a key must be on one line; is a colon missing?',
-  MULTIPLE_DOCS: 'a second document (---) has no place here',
-  MULTIPLE_TAGS: 'a tag (!) has no place here',
+  MULTILINE_IMPLICIT_KEY: 'a key must be on one line; check for a missing colon',
+  MULTIPLE_DOCS: 'a second YAML document (---) is not allowed',
+  MULTIPLE_TAGS: 'YAML tags (!) are not allowed',
   NON_STRING_KEY: 'a key must be text; put it in quotes',
-  TAB_AS_INDENT: 'a tab has no place in the indentation; use spaces',
-  TAG_RESOLVE_FAILED: 'a tag (!) has no place here',
-  UNEXPECTED_TOKEN: 'this has no place here',
+  TAB_AS_INDENT: 'tabs are not allowed in indentation; use spaces',
+  TAG_RESOLVE_FAILED: 'YAML tags (!) are not allowed',
+  UNEXPECTED_TOKEN: 'unexpected text',
 };
 
 /** Why a number cannot be taken; `source` is what stands in the file. */
 export function numberFault(source: string): string {
   const quotes = 'or put it in quotes if it is text';
   if (/^[-+]?0\d/.test(source))
-    return `a number that begins with 0 is octal to some readers: leave the 0 out, ${quotes}`;
+    return `some parsers read a number with a leading 0 as octal: remove the 0, ${quotes}`;
   return `write a plain decimal number, ${quotes}`;
 }
 
@@ -109,11 +109,11 @@ const KEY = String.raw`(?:^|[{,])[ ]*(?:-[ ]+)*["']?[A-Za-z_][\w.-]*["']?`;
 
 /** What word processors, web pages and other keyboards put where YAML has a sign of its own. */
 const SLIPS: readonly Slip[] = [
-  { pattern: new RegExp(`^ *(${BLANK})`), message: 'is no ordinary blank: indent with those' },
-  { pattern: new RegExp(`(?:${KEY}:|^ *-) *(${BLANK})`), message: 'is no ordinary blank: type one here' },
-  { pattern: new RegExp(`${KEY} *([\uff1a\ufe55\ufe13\u2236\ua789])`), message: 'is no colon: type : and a blank' },
-  { pattern: /^ *([\u2010-\u2015\u2022\u2212\uff0d])[^\w-]/, message: 'begins no list: type - and a blank' },
-  { pattern: new RegExp(`(?:${KEY}:|^ *-) +(${QUOTES})`), message: 'is no quote in YAML: type " or \'' },
+  { pattern: new RegExp(`^ *(${BLANK})`), message: 'is not a regular space: indent with spaces' },
+  { pattern: new RegExp(`(?:${KEY}:|^ *-) *(${BLANK})`), message: 'is not a regular space: replace it with one' },
+  { pattern: new RegExp(`${KEY} *([\uff1a\ufe55\ufe13\u2236\ua789])`), message: 'is not a colon: type : and a space' },
+  { pattern: /^ *([\u2010-\u2015\u2022\u2212\uff0d])[^\w-]/, message: 'does not start a list item: type - and a space' },
+  { pattern: new RegExp(`(?:${KEY}:|^ *-) +(${QUOTES})`), message: 'is not a YAML quote: type " or \'' },
 ];
 
 /** `shares:5` and `shares = 5`; an address in a list is none. */
@@ -148,5 +148,5 @@ function slipIn(text: string, line: number): Fault | undefined {
   }
   const sign = WITHOUT_BLANK.exec(text);
   if (sign === null) return undefined;
-  return { message: 'between a key and its value belong a colon and a blank', line, column: sign[0].length };
+  return { message: 'separate a key from its value with a colon and a space', line, column: sign[0].length };
 }

@@ -44,7 +44,7 @@ export function parseDocument<S extends v.GenericSchema>(
   findDeceptive(text, fault);
   const fence = /^\s*(?=```)/.exec(text)?.[0];
   if (fence !== undefined)
-    fault('``` is how a chat marks code: leave out such lines', { line: fence.split('\n').length, column: 1 });
+    fault('remove the Markdown code fence lines (```)', { line: fence.split('\n').length, column: 1 });
   if (faults.length > 0) throw invalid(options.file, faults);
 
   const lines = new LineCounter();
@@ -66,7 +66,7 @@ export function parseDocument<S extends v.GenericSchema>(
   if (tabs.length > 0) throw invalid(options.file, faults);
   const { directives } = document;
   if (directives.yaml.explicit === true || Object.keys(directives.tags).length > 1)
-    fault('a directive (%) has no place here', { line: 1, column: 1 });
+    fault('YAML directives (%) are not allowed', { line: 1, column: 1 });
   const place = (node: unknown): Place | undefined => placeAt(isNode(node) ? node.range?.[0] : undefined);
   inspect(document.contents, 0, place, fault);
   // What could not be read as meant cannot be checked against the schema either.
@@ -127,7 +127,7 @@ function findDeceptive(text: string, fault: (message: string, place: Place) => v
     const match = DECEPTIVE.exec(line);
     if (match === null || reported >= MAX_FAULTS) continue;
     reported += 1;
-    fault(`the invisible character ${characterCode(match[0])} has no place here`, {
+    fault(`the invisible character ${characterCode(match[0])} is not allowed`, {
       line: index + 1,
       column: match.index + 1,
     });
@@ -146,12 +146,12 @@ function inspect(
     return;
   }
   if (isAlias(node)) {
-    fault('an alias (*) has no place here: write the value out', place(node));
+    fault('YAML aliases (*) are not allowed: repeat the value', place(node));
     return;
   }
   if (!isNode(node)) return;
-  if (node.anchor !== undefined) fault('an anchor (&) has no place here', place(node));
-  if (node.tag !== undefined) fault('a tag (!) has no place here', place(node));
+  if (node.anchor !== undefined) fault('YAML anchors (&) are not allowed', place(node));
+  if (node.tag !== undefined) fault('YAML tags (!) are not allowed', place(node));
   if (isScalar(node)) {
     inspectScalar(node.value, node.source, place(node), fault);
   } else if (isSeq(node)) {
@@ -175,9 +175,9 @@ function inspectPair(
     fault('a key must be text; put it in quotes', at);
   } else {
     const key = pair.key.value;
-    if (key === '<<') fault('a merge key (<<) has no place here', at);
-    else if (key === '__proto__' || key === '') fault('this key has no place here', at);
-    else if (seen.has(key)) fault(`${named(key)} is given twice, first on line ${String(seen.get(key))}`, at);
+    if (key === '<<') fault('YAML merge keys (<<) are not allowed', at);
+    else if (key === '__proto__' || key === '') fault('this key is not allowed', at);
+    else if (seen.has(key)) fault(`${named(key)} is set twice, first on line ${String(seen.get(key))}`, at);
     seen.set(key, at?.line);
     inspect(pair.key, depth + 1, place, fault);
   }
@@ -190,7 +190,7 @@ function inspectScalar(
   at: Place | undefined,
   fault: (message: string, place?: Place) => void,
 ): void {
-  if (typeof value === 'string' && DECEPTIVE.test(value)) fault('an escaped control character has no place here', at);
+  if (typeof value === 'string' && DECEPTIVE.test(value)) fault('escaped control characters are not allowed', at);
   if (typeof value !== 'number') return;
   if (!PLAIN_NUMBER.test(source ?? '')) fault(numberFault(source ?? ''), at);
   else if (!Number.isFinite(value) || Math.abs(value) > Number.MAX_SAFE_INTEGER)
@@ -244,6 +244,6 @@ function invalid(file: string, faults: readonly Fault[]): QuorateError {
   const message =
     sorted.length === 1 && first !== undefined
       ? `${file}${first.line === undefined ? '' : `:${first.line}:${first.column ?? 1}`}: ${first.message}`
-      : `${file} has ${faults.length} faults`;
+      : `${file} has ${faults.length} errors`;
   return new QuorateError('document-invalid', message, { faults: sorted });
 }

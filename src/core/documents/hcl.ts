@@ -89,7 +89,7 @@ class Parser {
 
   document(): HclObject {
     const entries = this.#entries(0);
-    if (this.#at < this.#text.length) this.#fail('this has no place here');
+    if (this.#at < this.#text.length) this.#fail('unexpected text');
     return { entries };
   }
 
@@ -120,7 +120,7 @@ class Parser {
       }
       if (next === '{' && keys.length > 0) return { keys, value: this.#object(depth), line };
       keys.push(
-        next === '"' ? this.#string() : (this.#match(IDENTIFIER) ?? this.#fail('a name, = or { is missing here')),
+        next === '"' ? this.#string() : (this.#match(IDENTIFIER) ?? this.#fail('expected a name, = or {')),
       );
     }
   }
@@ -144,7 +144,7 @@ class Parser {
     if (number !== undefined) return this.#number(number);
     const word = this.#match(IDENTIFIER);
     if (word === 'true' || word === 'false') return word === 'true';
-    return this.#fail('a value is missing here; text stands in quotes');
+    return this.#fail('expected a value; strings must be in quotes');
   }
 
   #number(text: string): number | bigint {
@@ -205,10 +205,10 @@ class Parser {
     if (simple !== undefined) return simple;
     ESCAPE_CODE.lastIndex = this.#at;
     const match = ESCAPE_CODE.exec(this.#text);
-    if (match === null) return this.#fail('this escape is not known');
+    if (match === null) return this.#fail('unknown escape sequence');
     const [whole, short, long, hexadecimal, octal] = match;
     const code = octal === undefined ? parseInt(short ?? long ?? hexadecimal ?? '', 16) : parseInt(octal, 8);
-    if (code > 0x10_ffff) this.#fail('this escape is no character');
+    if (code > 0x10_ffff) this.#fail('the escape sequence is not a valid Unicode character');
     this.#at += whole.length - 1;
     return String.fromCodePoint(code);
   }
@@ -216,12 +216,12 @@ class Parser {
   #heredoc(): string {
     HEREDOC.lastIndex = this.#at;
     const match = HEREDOC.exec(this.#text);
-    if (match === null) return this.#fail('a heredoc is <<NAME, and the text from the next line on');
+    if (match === null) return this.#fail('invalid heredoc: expected <<NAME and a line break');
     const [whole, dash, name = ''] = match;
     const from = this.#at + whole.length;
     const lines = this.#text.slice(from).split('\n');
     const end = lines.findIndex((line) => line.trim() === name);
-    if (end < 0) return this.#fail('the end of this heredoc is missing');
+    if (end < 0) return this.#fail('unterminated heredoc');
     this.#at = from + lines.slice(0, end).reduce((sum, line) => sum + line.length + 1, 0) + (lines[end] ?? '').length;
     const body = lines.slice(0, end).map((line) => line.replace(/\r$/, ''));
     const indents = body.filter((line) => line.trim() !== '').map((line) => /^[ \t]*/.exec(line)?.[0].length ?? 0);
@@ -232,7 +232,7 @@ class Parser {
   #space(): void {
     SPACE.lastIndex = this.#at;
     this.#at += SPACE.exec(this.#text)?.[0].length ?? 0;
-    if (/^[\s\u{feff}]$/u.test(this.#text[this.#at] ?? '')) this.#fail('this is a blank that servers do not take');
+    if (/^[\s\u{feff}]$/u.test(this.#text[this.#at] ?? '')) this.#fail('the server does not accept this whitespace character');
   }
 
   #match(pattern: RegExp): string | undefined {
@@ -252,7 +252,7 @@ class Parser {
   }
 }
 
-const TOO_LARGE = 'this number has more than the 64 bits that servers take; text stands in quotes';
+const TOO_LARGE = 'this number does not fit in 64 bits; put it in quotes if it is text';
 const isTooLarge = (value: bigint): boolean => value < LEAST || value > MOST;
 
 function exact(value: bigint): number | bigint {
@@ -277,7 +277,7 @@ function parseJson(text: string, file: string): HclObject {
     );
   } catch {
     // Its message quotes the text.
-    throw invalid(file, 'this is not JSON, as its first character promises');
+    throw invalid(file, 'the file starts with { but is not valid JSON');
   }
   return fromJson(value as Record<string, unknown>, file, 0);
 }
@@ -291,7 +291,7 @@ function fromJson(value: Record<string, unknown>, file: string, depth: number): 
       return one;
     }
     if (Array.isArray(one)) return one.map(convert);
-    if (one === null || typeof one !== 'object') throw invalid(file, 'null has no place here');
+    if (one === null || typeof one !== 'object') throw invalid(file, 'null is not allowed');
     return fromJson(one as Record<string, unknown>, file, depth + 1);
   };
   return {

@@ -5,17 +5,17 @@ import { contentGivenAsPath } from '../secret-shapes.ts';
 
 /** What people can do about the most frequent things that file systems say. */
 const FAULTS: Readonly<Record<string, readonly [message: string, hint: string]>> = {
-  ENOSPC: ['the disk is full', 'Free some space, or name a place on another disk. Then run it again.'],
-  EDQUOT: ['the disk quota is used up', 'Free some space, or name a place on another disk. Then run it again.'],
-  EACCES: ['permission denied', 'Look at the owner and the mode of it, and of the folders above it.'],
-  EPERM: ['not permitted', 'Look at the owner and the mode of it, and of the folders above it.'],
-  EROFS: ['the file system is read-only', 'Name a place on another one.'],
-  EISDIR: ['a folder, not a file', 'Name the file in it.'],
-  ENAMETOOLONG: ['the name is too long', 'Name another place.'],
-  ELOOP: ['a symbolic link, or a ring of them', 'Name what it points to.'],
-  EFBIG: ['larger than files may be here', 'Look at the file size limit: ulimit -f.'],
+  ENOSPC: ['the disk is full', 'Free some space, or use a path on another disk. Then run the command again.'],
+  EDQUOT: ['disk quota exceeded', 'Free some space, or use a path on another disk. Then run the command again.'],
+  EACCES: ['permission denied', 'Check the owner and permissions of the path and its parent folders.'],
+  EPERM: ['operation not permitted', 'Check the owner and permissions of the path and its parent folders.'],
+  EROFS: ['the file system is read-only', 'Use a path on a writable file system.'],
+  EISDIR: ['is a folder, not a file', 'Specify a file, not a folder.'],
+  ENAMETOOLONG: ['the file name is too long', 'Use a shorter path.'],
+  ELOOP: ['is a symbolic link, or a loop of symbolic links', "Use the path of the link's target."],
+  EFBIG: ['the file exceeds the size limit', 'Check the file size limit: ulimit -f.'],
   EMFILE: ['too many files are open', 'Raise the limit: ulimit -n.'],
-  EIO: ['the disk does not read or write', 'Look at the log of the machine.'],
+  EIO: ['input/output error', 'Check the system log for disk errors.'],
 };
 const OWN_CODES = ['ENOENT', 'ENOTDIR', 'EEXIST'];
 
@@ -47,8 +47,8 @@ export function fileError(path: string, error: unknown): QuorateError {
     case 'ENOTDIR':
       return new QuorateError('file-missing', `${path} does not exist`);
     case 'EEXIST':
-      return new QuorateError('file-exists', `${path} exists already, and quorate overwrites nothing`, {
-        hint: 'Name another file, or move that one away.',
+      return new QuorateError('file-exists', `${path} already exists and will not be overwritten`, {
+        hint: 'Use another file name, or move the existing file.',
       });
     default: {
       const [message, hint] = FAULTS[code] ?? [];
@@ -72,9 +72,9 @@ export function refuseContentAsPath(path: string): void {
 export function contentError(content: string, place?: string): QuorateError {
   const message =
     place === undefined
-      ? `${content} was given where the path of a file belongs; it is not shown`
-      : `${place} holds ${content}, not the path of a file; it is not shown`;
+      ? `expected a file path, but got ${content} (not shown)`
+      : `${place} contains ${content} (not shown), not a file path`;
   return new QuorateError('file-missing', message, {
-    hint: 'Write it into a file that only you can read, and give the path of that file.',
+    hint: "Save it to a file that only you can read, and pass that file's path.",
   });
 }

@@ -170,12 +170,12 @@ export async function readSecretFile(
     const forbidden = isCredential(path) ? WORLD : allowsGroupRead ? OTHERS & ~constants.S_IRGRP : OTHERS;
     if ((mode & forbidden) === 0) return;
     throw new QuorateError('file-mode', `${path} can be read by others (mode ${(mode & 0o777).toString(8)})`, {
-      hint: `chmod 600 ${path}, and consider the secret in it known to whoever could read it.`,
+      hint: `Run chmod 600 ${path}, and treat the secret in it as compromised.`,
     });
   }).catch((error: unknown) => {
     if (!isQuorateError(error, 'file-missing') || isPlainlyPath(path)) throw error;
-    throw new QuorateError('file-missing', 'a file with a secret is named that does not exist', {
-      hint: 'Its name is not shown, for it may be the secret itself. Give the path of the file that holds the secret.',
+    throw new QuorateError('file-missing', 'the specified secret file does not exist', {
+      hint: 'Pass the path of the file that contains the secret. The name is not shown, because it may be the secret itself.',
     });
   });
   try {
@@ -210,8 +210,8 @@ export async function readSecretDescriptor(
 ): Promise<Secret> {
   const name = `descriptor ${descriptor}`;
   if (process.getBuiltinModule('node:tty').isatty(descriptor)) {
-    throw new QuorateError('terminal-refused', `${name} is a terminal, which would show it`, {
-      hint: 'Give it by a pipe, or from a file that only you can read.',
+    throw new QuorateError('terminal-refused', `${name} is a terminal, which would display the secret`, {
+      hint: 'Pass the secret through a pipe, or in a file that only you can read.',
     });
   }
   // Not a stream: those shrink what they have read to its size, and leave the larger copy in memory.
@@ -282,7 +282,7 @@ function readFileNow(path: string, limit: number, check: (stat: Stats) => void):
     }
     if (length > stat.size && stat.size < limit) {
       buffer.fill(0);
-      throw new QuorateError('file-invalid', `${path} grew while it was read`, { hint: 'Run it again.' });
+      throw new QuorateError('file-invalid', `${path} grew while it was being read`, { hint: 'Run the command again.' });
     }
     return takeFrom(buffer, length, path, limit);
   } finally {

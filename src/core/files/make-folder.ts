@@ -20,8 +20,8 @@ export async function makeFolder(path: string): Promise<void> {
     if (await isFolder(path)) return;
     const { code } = error as NodeJS.ErrnoException;
     if (code !== 'ENOENT' && code !== 'EEXIST') throw fileError(path, error);
-    throw new QuorateError('file-invalid', `${path} cannot be made a folder`, {
-      hint: code === 'EEXIST' ? 'Something else has that name. Name another place.' : 'Name another place.',
+    throw new QuorateError('file-invalid', `cannot create the folder ${path}`, {
+      hint: code === 'EEXIST' ? 'A file with that name exists. Use another path.' : 'Use another path.',
     });
   }
 }
@@ -34,8 +34,8 @@ async function isFolder(path: string): Promise<boolean> {
     const { code } = error as NodeJS.ErrnoException;
     if (code === 'ENOENT') return false;
     if (code !== 'ENOTDIR') throw fileError(path, error);
-    throw new QuorateError('file-invalid', `${path} is below something that is no folder`, {
-      hint: 'Name another place.',
+    throw new QuorateError('file-invalid', `a parent of ${path} is not a folder`, {
+      hint: 'Use another path.',
     });
   }
 }

@@ -8,8 +8,8 @@ import { readText } from './files.ts';
 export async function readTemplate(kind: string): Promise<{ readonly text: string; readonly file: string }> {
   const file = join(PACKAGE_FOLDER, 'ceremonies', `${kind}.yaml`);
   if (!existsSync(file)) {
-    throw new QuorateError('file-missing', `the script for ${kind} is missing from this installation`, {
-      hint: 'Install quorate again.',
+    throw new QuorateError('file-missing', `the ${kind} ceremony script is missing from this installation`, {
+      hint: 'Reinstall quorate.',
     });
   }
   return { text: await readText(file), file };

@@ -8,7 +8,7 @@ export async function encryptToKey(plaintext: Uint8Array, { binaryBase64 }: Publ
   const encryptionKeys = (await readKey({ binaryKey: Buffer.from(binaryBase64, 'base64') })).toPublic();
   const armoured: unknown = await encrypt({ message: await createMessage({ binary: plaintext }), encryptionKeys });
   if (typeof armoured === 'string') return armoured;
-  throw new QuorateError('bug', 'OpenPGP.js returned a stream for bytes');
+  throw new QuorateError('bug', 'OpenPGP.js returned a stream instead of bytes');
 }
 
 /** See `OpenPgp.encryptWithPassphrase`. The library takes the passphrase only as a string, which cannot be wiped. */
@@ -27,5 +27,5 @@ export async function decryptWithPassphrase(message: Uint8Array, passphrase: Sec
 
 function asBytes(data: unknown): Uint8Array {
   if (data instanceof Uint8Array) return data;
-  throw new QuorateError('bug', 'OpenPGP.js returned a stream for bytes');
+  throw new QuorateError('bug', 'OpenPGP.js returned a stream instead of bytes');
 }

@@ -62,7 +62,7 @@ async function checkPublicKey(input: Uint8Array, options: PublicKeyOptions): Pro
 
 /** Reads the only public key in a file. @throws QuorateError `key-unusable`. */
 export async function readPublicKey(input: Uint8Array): Promise<Key> {
-  const notKey = new QuorateError('key-unusable', 'that is not an OpenPGP public key', {
+  const notKey = new QuorateError('key-unusable', 'the file is not an OpenPGP public key', {
     hint: 'Export it with `gpg --armor --export FINGERPRINT`.',
   });
   const keys = await keysIn(input).catch((error: unknown) => {
@@ -72,8 +72,8 @@ export async function readPublicKey(input: Uint8Array): Promise<Key> {
   if (key === undefined) throw notKey;
   if (keys.length > 1) throw severalKeys();
   if (key.isPrivate()) {
-    throw new QuorateError('key-unusable', 'that is a secret key, and only the public one may leave its owner', {
-      hint: 'Delete this file, consider the key known to whoever could read it, and export the public key instead.',
+    throw new QuorateError('key-unusable', 'the file contains an OpenPGP secret key, not a public key', {
+      hint: 'Delete this file, treat the key as compromised if others could read the file, and export the public key instead.',
     });
   }
   return key;
@@ -95,19 +95,19 @@ async function keysIn(input: Uint8Array): Promise<Key[]> {
 }
 
 function severalKeys(): QuorateError {
-  return new QuorateError('key-unusable', 'there is more than one key in the file', {
-    hint: 'Export one key alone, by its full fingerprint: `gpg --armor --export FINGERPRINT`.',
+  return new QuorateError('key-unusable', 'the file contains more than one key', {
+    hint: 'Export a single key by its full fingerprint: `gpg --armor --export FINGERPRINT`.',
   });
 }
 
 function checkPrimary(key: Key): void {
   const { version } = key.keyPacket;
   if (version !== V4) {
-    throw unusable(`its format (version ${version}) is one that servers and smart cards do not read`);
+    throw unusable(`servers and smart cards do not support its format (version ${version})`);
   }
   const { algorithm, bits, curve } = key.getAlgorithmInfo();
   if (!PRIMARY_ALGORITHMS.has(algorithm) || !PRIMARY_CURVES.has(curve))
-    throw unusable(`its primary key is of a kind (${curve ?? algorithm}) not everything reads`);
+    throw unusable(`its primary key algorithm (${curve ?? algorithm}) is not supported`);
   checkBits(bits);
 }
 
@@ -118,13 +118,13 @@ function checkBits(bits: number | undefined): void {
 
 async function checkAlive(key: Key, now: Date): Promise<void> {
   if (await key.isRevoked(undefined, undefined, now)) throw unusable('it is revoked');
-  if (key.getCreationTime() > now) throw unusable('it was made in the future: is a clock wrong?');
+  if (key.getCreationTime() > now) throw unusable('its creation time is in the future; check the clocks');
   const expiry = await key.getExpirationTime();
   if (expiry instanceof Date && expiry <= now) throw unusable(`it expired on ${expiry.toISOString().slice(0, 10)}`);
   try {
     await key.verifyPrimaryKey(now);
   } catch {
-    throw unusable('no user id on it has a valid signature of its own');
+    throw unusable('none of its user IDs has a valid self-signature');
   }
 }
 
@@ -142,7 +142,7 @@ async function usableParts(key: Key, now: Date): Promise<UsableParts> {
     throw await whyNotEncrypt(key, now);
   }
   const user = await key.getPrimaryUser(now);
-  if (user.user.userID === null) throw unusable('its primary user id is a picture');
+  if (user.user.userID === null) throw unusable('its primary user ID is a photo');
   if (!('mainKey' in encryption)) return { encryption, subkey: undefined, user };
   return { encryption, subkey: { key: encryption, binding: await encryption.verify(now) }, user };
 }
@@ -161,7 +161,7 @@ async function whyNotEncrypt(key: Key, now: Date): Promise<QuorateError> {
     const expiry = await subkey.getExpirationTime(now);
     if (expiry === null || (expiry instanceof Date && expiry <= now)) return unusable('its encryption key has expired');
   }
-  return unusable('its encryption key is of a kind that cannot be used');
+  return unusable('its encryption key algorithm is not supported');
 }
 
 function algorithmOf(encryption: Key | Subkey): string {
@@ -172,7 +172,7 @@ function algorithmOf(encryption: Key | Subkey): string {
   }
   const name = algorithm === 'ecdh' && curve !== undefined ? CURVES[curve] : undefined;
   if (name === undefined)
-    throw unusable(`its encryption key is of a kind (${curve ?? algorithm}) not everything reads`);
+    throw unusable(`its encryption key algorithm (${curve ?? algorithm}) is not supported`);
   return name;
 }
 
@@ -188,8 +188,8 @@ function checkValidity(expires: Date | null, { now, minimumValidityDays }: Publi
   const days = Math.floor((expires.getTime() - now.getTime()) / DAY);
   throw new QuorateError(
     'key-unusable',
-    `it expires on ${expires.toISOString().slice(0, 10)}, in ${days} days; at least ${minimumValidityDays} are asked for`,
-    { hint: 'Its owner extends it with `gpg --quick-set-expire` (encryption keys too), and exports it again.' },
+    `the key expires on ${expires.toISOString().slice(0, 10)}, in ${days} days; at least ${minimumValidityDays} are required`,
+    { hint: 'Ask its owner to extend it and its encryption subkeys with `gpg --quick-set-expire`, and to export it again.' },
   );
 }
 
@@ -216,12 +216,12 @@ async function trialEncrypt(binary: Uint8Array, fingerprint: string, date: Date)
   } catch {
     // Why does not matter any more: everything that can be named was looked at before.
   }
-  throw unusable('encrypting to it was tried and failed');
+  throw unusable('a test encryption failed');
 }
 
 function unusable(why: string): QuorateError {
   return new QuorateError('key-unusable', `the key cannot be used: ${why}`, {
-    hint: 'Its owner exports a current one that can encrypt, such as `gpg --quick-generate-key NAME future-default default 3y` makes.',
+    hint: 'Ask its owner to export a valid key that can encrypt. To create one: `gpg --quick-generate-key NAME future-default default 3y`.',
   });
 }
 

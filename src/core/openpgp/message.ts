@@ -21,9 +21,9 @@ export function messageBytes(input: Uint8Array): Uint8Array {
   const [message] = messages;
   if (messages.length > 1) throw several(messages.length);
   if (message !== undefined) return encrypted(decodeDense(message.body) ?? refuseDamaged());
-  if (text.includes(BEGIN)) throw refuse('the OpenPGP message is cut off: its END line is missing');
+  if (text.includes(BEGIN)) throw refuse('the OpenPGP message is truncated: its END line is missing');
   if (text.includes('-----BEGIN'))
-    throw refuse('that is not an encrypted OpenPGP message, but something else with armour');
+    throw refuse('the input is an armoured block, but not an encrypted OpenPGP message');
   const bytes = decodeDense(text);
   // A secret of Kubernetes is in base64 once more.
   if (bytes !== undefined) return isBinary(bytes) || !isText(bytes) ? encrypted(bytes) : messageBytes(bytes);
@@ -54,7 +54,7 @@ function onlyRun(text: string): Uint8Array {
     if (bytes !== undefined && isMessage(bytes)) found.set(Buffer.from(bytes).toString('hex'), bytes);
   }
   const [only, ...others] = found.values();
-  if (only === undefined) throw refuse('that is not an OpenPGP message');
+  if (only === undefined) throw refuse('the input is not an OpenPGP message');
   if (others.length > 0) throw several(found.size);
   return only;
 }
@@ -73,23 +73,23 @@ function tagOf([first = 0]: Uint8Array): number {
 function encrypted(bytes: Uint8Array): Uint8Array {
   if (isMessage(bytes)) return bytes;
   const isKey = (bytes[0] ?? 0) >= 0x80 && [5, 6, 7, 14].includes(tagOf(bytes));
-  throw refuse(isKey ? 'that is an OpenPGP key, not an encrypted message' : 'that is not an encrypted OpenPGP message');
+  throw refuse(isKey ? 'the input is an OpenPGP key, not an encrypted message' : 'the input is not an encrypted OpenPGP message');
 }
 
 function refuseDamaged(): never {
   throw refuse('the OpenPGP message is damaged');
 }
 
-const SEVERAL = 'there are several OpenPGP messages';
+const SEVERAL = 'the input contains several OpenPGP messages';
 
 function several(count: number): QuorateError {
-  return new QuorateError('share-undecryptable', `${SEVERAL} (${count}) in that`, {
-    hint: 'Give the one that was encrypted to you alone, in a file of its own.',
+  return new QuorateError('share-undecryptable', `${SEVERAL} (${count})`, {
+    hint: 'Save the message that was encrypted to you in a separate file, and use that file.',
   });
 }
 
 function refuse(message: string): QuorateError {
   return new QuorateError('share-undecryptable', message, {
-    hint: 'Give the file that the ceremony wrote for you: binary, armoured, base64 or hexadecimal.',
+    hint: 'Use the file that the ceremony wrote for you: binary, armoured, base64 or hexadecimal.',
   });
 }

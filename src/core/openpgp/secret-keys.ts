@@ -20,7 +20,7 @@ export async function decryptWithKeyFile(input: Uint8Array, keyFile: Uint8Array,
 export async function parseMessage(input: Uint8Array): Promise<Message<Uint8Array>> {
   const binaryMessage = messageBytes(input);
   return readMessage({ binaryMessage }).catch(() => {
-    throw undecryptable('the message is damaged', 'Take the copy that the ceremony wrote.');
+    throw undecryptable('the message is damaged', 'Use the original file that the ceremony wrote.');
   });
 }
 
@@ -28,14 +28,14 @@ export async function parseMessage(input: Uint8Array): Promise<Message<Uint8Arra
 export async function decryptMessage(message: Message<Uint8Array>, key: PrivateKey): Promise<Secret> {
   // An id of zeros hides the recipient, who may be anybody.
   const fits = message.getEncryptionKeyIDs().some((id) => /^0+$/.test(id.toHex()) || key.getKeys(id).length > 0);
-  if (!fits) throw undecryptable('the message is encrypted to another key', 'Take the file that bears your own name.');
+  if (!fits) throw undecryptable('the message is encrypted to another key', 'Use the share file with your own name.');
   const opened: { readonly data: unknown } = await decrypt({ message, decryptionKeys: key, format: 'binary' }).catch(
     () => {
-      throw undecryptable('this key does not decrypt the message', 'The message is damaged, or for another key.');
+      throw undecryptable('this key does not decrypt the message', 'The message is damaged, or encrypted to another key.');
     },
   );
   const { data } = opened;
-  if (!(data instanceof Uint8Array)) throw new QuorateError('bug', 'the library gave text for bytes');
+  if (!(data instanceof Uint8Array)) throw new QuorateError('bug', 'OpenPGP.js returned text instead of bytes');
   try {
     return new Secret(data);
   } finally {
@@ -50,8 +50,8 @@ export async function readSecretKey(keyFile: Uint8Array): Promise<PrivateKey> {
   ).catch(() => []);
   const [key] = keys;
   if (key === undefined || keys.length > 1) {
-    throw new QuorateError('key-unusable', 'the key file does not hold one OpenPGP secret key', {
-      hint: 'Make it with `gpg --export-secret-keys FINGERPRINT`, or leave --key out to decrypt with gpg itself.',
+    throw new QuorateError('key-unusable', 'the key file does not contain exactly one OpenPGP secret key', {
+      hint: 'Create the file with `gpg --export-secret-keys FINGERPRINT`, or omit --key to decrypt with gpg.',
     });
   }
   return key;
@@ -70,11 +70,11 @@ function keyBlock(keyFile: Uint8Array): string {
 /** The library wants the passphrase as a string, which cannot be wiped. */
 async function unlock(key: PrivateKey, passphrase: Secret | undefined): Promise<PrivateKey> {
   if (key.isDecrypted()) return key;
-  if (passphrase === undefined) throw undecryptable('the key in the file wants a passphrase', 'Give the passphrase.');
+  if (passphrase === undefined) throw undecryptable('the key file requires a passphrase', 'Enter the passphrase.');
   try {
     return await decryptKey({ privateKey: key, passphrase: passphrase.exposeText() });
   } catch {
-    throw undecryptable('the passphrase does not open the key', 'Try again; nothing counts wrong tries of a key file.');
+    throw undecryptable('wrong passphrase for the key file', 'Try again. Wrong attempts do not lock a key file.');
   }
 }
 

@@ -43,7 +43,7 @@ export function age(run: RunProgram): Age {
       const { status, stdout } = await run({ ...common, args, stdin: plaintext, signal });
       if (status === 0) return stdout;
       throw new QuorateError('key-unusable', 'age could not encrypt to the recipients', {
-        hint: "Give an age or SSH public key, or a file with one. A plugin's recipient needs its age-plugin program on PATH.",
+        hint: "Pass an age or SSH public key, or a file that contains one. A plugin's recipient needs its age-plugin program on PATH.",
       });
     },
 
@@ -53,7 +53,7 @@ export function age(run: RunProgram): Age {
       try {
         if (status === 0) return new Secret(stdout);
         throw new QuorateError('key-unusable', `age could not decrypt with ${identityFiles.join(', ')}`, {
-          hint: 'Check the passphrase, connect the hardware key, or name the identity file of one of the recipients.',
+          hint: 'Check the passphrase, connect the hardware key, or pass the identity file of one of the recipients.',
         });
       } finally {
         stdout.fill(0);

@@ -96,11 +96,11 @@ function failure(status: readonly StatusLine[]): QuorateError {
   const undecryptable = (message: string, hint: string): QuorateError =>
     new QuorateError('share-undecryptable', message, { hint });
 
-  if (is('cancelled')) return new QuorateError('cancelled', 'the passphrase or PIN was not given');
+  if (is('cancelled')) return new QuorateError('cancelled', 'passphrase or PIN entry was cancelled');
   if (is('badPassphrase'))
     return undecryptable(
       'the passphrase or PIN was wrong',
-      'A card locks after a few wrong PINs: `gpg --card-status` tells how many are left.',
+      'A card locks after a few wrong PINs. Run `gpg --card-status` to see how many attempts are left.',
     );
   if (is('noPinentry'))
     return undecryptable(
@@ -110,26 +110,26 @@ function failure(status: readonly StatusLine[]): QuorateError {
   if (is('card'))
     return undecryptable(
       'the smart card could not be used',
-      'Put in the card that `gpg --card-status` should show, and try again.',
+      'Insert the card, check that `gpg --card-status` shows it, and try again.',
     );
-  if (is('timeout')) return undecryptable('nobody gave the passphrase in time', 'Try again.');
+  if (is('timeout')) return undecryptable('the passphrase prompt timed out', 'Try again.');
   if (is('noAgent'))
-    return undecryptable('gpg-agent could not be started', 'Is the path of the GnuPG home too long, or not yours?');
+    return undecryptable('gpg-agent could not be started', 'Check that you own the GnuPG home folder and that its path is not too long.');
   if (is('noSecretKey') || has('NO_SECKEY'))
     return undecryptable(
-      'the secret key for this message is not here',
-      'Put in the card it is on, name its GnuPG home, or take the file that bears your own name.',
+      'gpg does not have the secret key for this message',
+      'Insert the card with the key, specify the GnuPG home that has it, or use the share file with your own name.',
     );
   if (has('DECRYPTION_OKAY'))
     return undecryptable(
-      'gpg decrypted the message, and found something besides it that is none',
-      'Something follows the message in its file: take the copy that the ceremony wrote.',
+      'gpg decrypted the message, but found extra data after it',
+      'Use the original file that the ceremony wrote.',
     );
   // DECRYPTION_INFO comes once the session key is known: then the key was right.
   if (has('BADMDC') || has('DECRYPTION_INFO') || is('checksum'))
-    return undecryptable('the message is damaged, or was changed', 'Take the copy that the ceremony wrote.');
+    return undecryptable('the message is damaged, or was modified', 'Use the original file that the ceremony wrote.');
   return undecryptable(
-    'gpg did not decrypt the message',
-    'Try `gpg --decrypt FILE > /dev/null` by hand to see what it says.',
+    'gpg could not decrypt the message',
+    "Run `gpg --decrypt FILE > /dev/null` to see gpg's error.",
   );
 }

@@ -81,7 +81,7 @@ export async function startJob(request: JobRequest): Promise<Job> {
   await new Promise<void>((resolve, reject) => {
     child.once('spawn', resolve);
     child.once('error', (error: NodeJS.ErrnoException) => {
-      reject(error.code === 'ENOENT' ? missing(program, 'is not found', 127) : missing(program, 'cannot be run', 126));
+      reject(error.code === 'ENOENT' ? missing(program, 'was not found', 127) : missing(program, 'cannot be run', 126));
     });
   });
   child.on('error', () => undefined);
@@ -131,7 +131,7 @@ export const exitStatus = ({ status, signal }: JobEnd): number =>
 
 function missing(program: string, what: string, exit: number): QuorateError {
   return new QuorateError('program-missing', `${program} ${what}`, {
-    hint: 'What follows -- is a program and its arguments, not a line for a shell.',
+    hint: 'After --, pass a program and its arguments, not a shell command line.',
     exit,
   });
 }

@@ -80,7 +80,7 @@ const GRACE = 2_000;
 const INSTALL: Readonly<Record<string, string>> = {
   'gpg': 'Install GnuPG (Debian: apt-get install gnupg).',
   'ssh-keygen': 'Install OpenSSH 8.2 or later (Debian: apt-get install openssh-client).',
-  'bao': 'Install OpenBao, or name its binary in QUORATE_BAO.',
+  'bao': 'Install OpenBao, or set QUORATE_BAO to the path of its binary.',
 };
 
 /** A `RunProgram` whose programs see the named part of `env` only. */
@@ -110,7 +110,7 @@ function run(request: RunRequest, env: Environment): Promise<RunResult> {
       request.timeout === undefined
         ? undefined
         : setTimeout(() => {
-            end(failed(name, `did not end within ${request.timeout ?? 0} ms`, request.hint));
+            end(failed(name, `did not exit within ${request.timeout ?? 0} ms`, request.hint));
           }, request.timeout);
     const abort = (): void => {
       end(cancelled(name));
@@ -128,7 +128,7 @@ function run(request: RunRequest, env: Environment): Promise<RunResult> {
     };
 
     child.stdout?.on('data', (chunk: Buffer) => {
-      if (!output.add(chunk)) end(failed(name, 'wrote more than it may', request.hint));
+      if (!output.add(chunk)) end(failed(name, 'exceeded its output limit', request.hint));
     });
     child.stderr?.on('data', (chunk: Buffer) => {
       errors.add(chunk);
@@ -147,7 +147,7 @@ function run(request: RunRequest, env: Environment): Promise<RunResult> {
       settle(() => {
         if (failure !== undefined) reject(failure);
         else if (status === null)
-          reject(failed(name, `was ended by ${signal ?? 'a signal'} from elsewhere`, request.hint));
+          reject(failed(name, `was terminated by ${signal ?? 'a signal'} from outside quorate`, request.hint));
         else if (!accepted(request.statuses, status))
           reject(failed(name, `failed with status ${status}`, request.hint));
         else resolve({ status, stdout: output.bytes(), stderr: printable(errors) });
@@ -166,7 +166,7 @@ function start(request: RunRequest, env: Record<string, string>): ChildProcess {
     });
   } catch {
     // Node quotes the argument that it could not pass on (one with a NUL in it).
-    throw failed(request.program, 'could not be started: an argument has a NUL in it, or is too long', request.hint);
+    throw failed(request.program, 'could not be started: an argument contains a NUL byte or is too long', request.hint);
   }
 }
 
@@ -181,7 +181,7 @@ function childEnvironment(env: Environment, named: Environment): Record<string, 
     if (value !== undefined) result[name] = value;
   }
   for (const [name, value] of Object.entries(named)) {
-    if (NEVER.test(name)) throw new QuorateError('bug', `the variable ${name} must not be given to another program`);
+    if (NEVER.test(name)) throw new QuorateError('bug', `the variable ${name} must not be passed to another program`);
     if (value !== undefined) result[name] = value;
   }
   return result;

@@ -100,8 +100,8 @@ export async function privateKeyFault(path: string): Promise<string | undefined>
     if (bytes[0] === 0xef || (bytes[0] ?? 0) >= 0xfe || bytes[1] === 0)
       return 'it was saved with a byte order mark or in UTF-16';
     if (!Buffer.from(bytes.buffer).includes('PRIVATE KEY-----')) return undefined;
-    if (bytes.includes(0x0d)) return "it has Windows's line ends";
-    return bytes.at(-1) === 0x0a ? undefined : 'the line end behind its last line is missing';
+    if (bytes.includes(0x0d)) return 'it has Windows line endings';
+    return bytes.at(-1) === 0x0a ? undefined : 'it does not end with a newline';
   } finally {
     bytes.fill(0);
   }

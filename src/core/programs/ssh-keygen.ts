@@ -114,8 +114,8 @@ function stockKeygen(run: RunProgram): SshKeygen {
         throw new QuorateError('key-unusable', `ssh-keygen could not sign with ${key}`, {
           hint:
             fault === undefined
-              ? 'Name a private key file, or a public key file whose private half ssh-agent holds (ssh-add -l lists them).'
-              : `OpenSSH does not read the file: ${fault}. Save it as UTF-8 with Unix line ends, the last line too.`,
+              ? 'Use a private key file, or the public key file of a key that is loaded in ssh-agent (see ssh-add -l).'
+              : `OpenSSH cannot read the file: ${fault}. Save it as UTF-8 with Unix line endings and a final newline.`,
         });
       }
       return stdout;
@@ -150,7 +150,7 @@ function stockKeygen(run: RunProgram): SshKeygen {
       const { status, stdout } = await check(['-l', '-E', 'sha256', '-f', key], signal);
       const found = status === 0 ? FINGERPRINT.exec(new TextDecoder().decode(stdout))?.[0] : undefined;
       if (found === undefined) {
-        throw new QuorateError('key-unusable', `${key} is no SSH key that ssh-keygen can read`);
+        throw new QuorateError('key-unusable', `${key} is not an SSH key that ssh-keygen can read`);
       }
       return found;
     },

@@ -22,7 +22,7 @@ const PLUGIN_LIMIT = 64 << 20;
 
 const options = {
   ...moduleOptions,
-  'check': { value: 'FILE', description: "check a server's configuration, a file or a folder" },
+  'check': { value: 'FILE', description: "check a server's configuration file or folder" },
   'server': {
     value: 'SERVER',
     choices: SERVERS,
@@ -31,28 +31,28 @@ const options = {
   'token': {
     value: 'LABEL',
     repeat: true,
-    description: 'label of the token; repeat it, with --threshold, for several',
+    description: 'token label; repeat with --threshold for several tokens',
   },
   'serial': { value: 'SERIAL', repeat: true, description: 'serial number of the token, if two have the same label' },
-  'threshold': { value: 'K', description: 'how many of the tokens it takes to unseal: 1 of 2, 2 of 3, ...' },
-  'key': { value: 'LABEL', description: 'label of the key, on every token' },
+  'threshold': { value: 'K', description: 'number of tokens required to unseal' },
+  'key': { value: 'LABEL', description: 'key label, the same on every token' },
   'key-id': { value: 'HEX', description: 'id of the key (CKA_ID), if the label is ambiguous' },
   'type': { value: 'TYPE', choices: ['aes', 'rsa'], description: 'type of the key (default: aes)' },
   'oaep-hash': { value: 'HASH', choices: OAEP_HASHES, description: 'the hash of RSA-OAEP (default: sha256)' },
   'pin-file': {
     value: 'FILE',
     repeat: true,
-    description: 'file from which the server reads the PIN; one for each token',
+    description: 'file from which the server reads the PIN; one per token',
   },
   'pin-credential': {
     value: 'NAME',
     repeat: true,
-    description: 'systemd credential from which the server reads the PIN; one for each token',
+    description: 'systemd credential from which the server reads the PIN; one per token',
   },
-  'pin-env': { description: 'the server reads the PIN from its environment' },
-  'with-pin': { description: 'write the PIN into the configuration in plain text; requires --output' },
-  'pin-fd': { value: 'N', description: 'read that PIN from this open file descriptor (default: ask)' },
-  'plugin-dir': { value: 'DIR', description: 'the folder given to quorate hsm plugin install' },
+  'pin-env': { description: 'have the server read the PIN from its environment' },
+  'with-pin': { description: 'write the PIN into the configuration in plaintext; requires --output' },
+  'pin-fd': { value: 'N', description: 'with --with-pin: read the PIN from this file descriptor' },
+  'plugin-dir': { value: 'DIR', description: 'folder in which the KMS plugin is installed' },
   'output': { value: 'FILE', description: 'write to this new file, which only you can read' },
 } as const;
 
@@ -62,7 +62,7 @@ type Values = OptionValues<typeof options>;
 const IN_PLACE = [
   'A new server: add this to its configuration, start it, and initialise it:',
   'quorate ceremony new init',
-  'A server with a quorate-kms seal, if enough of its tokens stay to unseal it:',
+  'A server with a quorate-kms seal, if enough of its tokens remain to unseal it:',
   'replace its stanza on every peer, and restart them one by one, the leader last.',
   'Any other server that has data: quorate ceremony new migrate-seal',
 ];
@@ -74,16 +74,16 @@ export const command = defineCommand({
     {
       command:
         'quorate hsm config --token prod-seal --key seal-2027 --pin-credential hsm-pin --plugin-dir /etc/openbao/plugins',
-      text: 'the stanzas for OpenBao 2.7 and later',
+      text: 'generate the stanzas for OpenBao 2.7 and later',
     },
     {
       command:
         'quorate hsm config --token a --token b --token c --threshold 2 --key seal-2027 --pin-credential pin-a --pin-credential pin-b --pin-credential pin-c --plugin-dir /etc/openbao/plugins',
-      text: 'three HSMs, any two of which can unseal',
+      text: 'use three HSMs, any two of which can unseal',
     },
     {
       command: 'quorate hsm config --check /etc/openbao/openbao.hcl',
-      text: 'before a restart of the server; exit 5 for a fault',
+      text: 'check the configuration before a restart; exits with 5 on errors',
     },
   ],
   run: async (context, values) =>
@@ -105,8 +105,8 @@ async function check(context: Context, values: Values, path: string): Promise<Ex
 async function write(context: Context, values: Values): Promise<undefined> {
   const server = serverOf(values);
   const choices = tokenChoices(values);
-  if (choices.length === 0) throw new QuorateError('usage', 'which token? Give --token LABEL');
-  if (values.key === undefined) throw new QuorateError('usage', 'which key? Give --key LABEL');
+  if (choices.length === 0) throw new QuorateError('usage', '--token LABEL is required');
+  if (values.key === undefined) throw new QuorateError('usage', '--key LABEL is required');
   const threshold = thresholdOf(values.threshold, choices.length);
   if (values['with-pin'] === true && values.output === undefined) {
     throw new QuorateError('usage', '--with-pin requires --output FILE');
@@ -144,7 +144,7 @@ async function write(context: Context, values: Values): Promise<undefined> {
   context.output.result({ stanza: lines.join('\n') }, () => lines);
   if (tokens.length === 1) {
     context.output.warn(
-      'if this token is lost, nobody can unseal the server: keep a backup of the key, or use several tokens',
+      'if this token is lost, the server cannot be unsealed: keep a backup of the key, or use several tokens',
     );
   }
   return undefined;
@@ -152,7 +152,7 @@ async function write(context: Context, values: Values): Promise<undefined> {
 
 function tokenChoices({ token = [], serial = [] }: Values): TokenChoice[] {
   if (token.length > 0 && serial.length > 0 && (token.length > 1 || serial.length > 1)) {
-    throw new QuorateError('usage', 'give several tokens either by --token or by --serial, not both');
+    throw new QuorateError('usage', 'select several tokens either by --token or by --serial, not both');
   }
   if (serial.length === 0) return token.map((label) => ({ label }));
   return serial.map((one) => ({ serial: one, ...defined({ label: token[0] }) }));
@@ -161,18 +161,18 @@ function tokenChoices({ token = [], serial = [] }: Values): TokenChoice[] {
 function thresholdOf(text: string | undefined, count: number): number {
   if (count === 1 && text === undefined) return 1;
   if (text === undefined)
-    throw new QuorateError('usage', 'how many of the tokens should it take to unseal? Give --threshold K');
+    throw new QuorateError('usage', '--threshold K is required with several tokens: the number needed to unseal');
   const threshold = Number(text);
   if (/^\d{1,2}$/.test(text) && threshold >= 1 && threshold <= count) return threshold;
-  throw new QuorateError('usage', `--threshold is a number from 1 to ${count}`);
+  throw new QuorateError('usage', `--threshold must be a number from 1 to ${count}`);
 }
 
 async function pinPlace(context: Context, values: Values, index: number, count: number): Promise<PinPlace> {
   const { 'pin-file': files = [], 'pin-credential': credentials = [], 'pin-env': env, 'with-pin': inside } = values;
   const kinds = [files.length > 0, credentials.length > 0, env === true, inside === true].filter(Boolean).length;
   if (kinds !== 1) {
-    throw new QuorateError('usage', 'where does the server find the PIN?', {
-      hint: 'Give one of --pin-credential NAME, --pin-file FILE and --pin-env.',
+    throw new QuorateError('usage', 'exactly one PIN source for the server is required', {
+      hint: 'Pass one of --pin-credential NAME, --pin-file FILE and --pin-env.',
     });
   }
   if (inside === true) {
@@ -192,21 +192,21 @@ async function pinPlace(context: Context, values: Values, index: number, count: 
   const one = given[index];
   if (given.length !== count || one === undefined) {
     throw new QuorateError('usage', `there are ${count} tokens, and each needs a PIN`, {
-      hint: 'Give --pin-file or --pin-credential once for each token, in the same order, even if they share one.',
+      hint: 'Pass --pin-file or --pin-credential once per token, in the same order, even if tokens share a PIN.',
     });
   }
   if (files.length === 0) return { kind: 'credential', name: one };
   const path = resolve(context.cwd, one);
   const info = await stat(path).catch(() => undefined);
-  if (info === undefined) context.output.warn(`${path} does not exist, or you may not see it`);
+  if (info === undefined) context.output.warn(`${path} does not exist or is not accessible`);
   else if ((info.mode & 0o077) !== 0) context.output.warn(`${path} can be read by others: chmod 600`);
   return { kind: 'file', path };
 }
 
 async function installedPlugin(context: Context, folder: string | undefined): Promise<readonly string[]> {
   if (folder === undefined) {
-    throw new QuorateError('usage', 'where is the plugin? Give --plugin-dir DIR', {
-      hint: 'OpenBao 2.7 and later needs a plugin for PKCS#11: quorate hsm plugin install --dir DIR installs it.',
+    throw new QuorateError('usage', '--plugin-dir DIR is required', {
+      hint: 'OpenBao 2.7 and later needs a plugin for PKCS#11. Install it with quorate hsm plugin install --dir DIR.',
     });
   }
   const path = join(resolve(context.cwd, folder), PLUGIN_FILE);

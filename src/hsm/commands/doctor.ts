@@ -22,7 +22,7 @@ const OPEN_TIMEOUT = 10_000;
 
 /** `quorate hsm doctor`: everything between a server and its HSM, looked at in one go; 5 when something is wrong. */
 export const command = defineCommand({
-  arguments: [{ name: 'CONFIG', description: "the server's configuration: a file, or a folder" }],
+  arguments: [{ name: 'CONFIG', description: "the server's configuration file or folder" }],
   options: {
     server: {
       value: 'SERVER',
@@ -35,11 +35,11 @@ export const command = defineCommand({
   examples: [
     {
       command: 'quorate hsm doctor /etc/openbao/openbao.hcl --user openbao',
-      text: 'as root: checks library, token, PIN, key and plugin, and encrypts and decrypts as the server does',
+      text: 'as root: check the library, token, PIN, key and plugin, and test encryption as the server would',
     },
     {
       command: 'quorate hsm doctor /etc/openbao/openbao.hcl --credentials /run/credentials/openbao.service',
-      text: 'with the PIN that the server gets from systemd',
+      text: 'use the PIN that the server gets from systemd',
     },
   ],
   async run(context, values, [path = '']) {
@@ -54,7 +54,7 @@ export const command = defineCommand({
     // What follows can take as long as an HSM does not answer.
     if (found.length > 0) {
       context.output.say(
-        hasFault(checked) ? 'The configuration has faults.' : 'The configuration is valid. Checking its HSM ...',
+        hasFault(checked) ? 'The configuration has errors.' : 'The configuration is valid. Checking its HSM ...',
       );
     }
     const findings: Finding[] = [...checked];
@@ -64,8 +64,8 @@ export const command = defineCommand({
       findings.push(
         warning(
           'user',
-          `for ${user.name}, only the modes of files were checked`,
-          'As root, this command runs every check as that user.',
+          `only file permissions were checked for ${user.name}`,
+          'Run this command as root to perform every check as that user.',
         ),
       );
     }
@@ -106,11 +106,11 @@ export const command = defineCommand({
         ? found.length === 0
           ? 'This server does not use an HSM.'
           : migrates
-            ? paint.warn('The HSM is ready. Restarted, the server stays sealed until it is migrated.')
+            ? paint.warn('The HSM is ready. After a restart, the server stays sealed until its seal is migrated.')
             : paint.good('The server can unseal with this configuration.')
         : opens
           ? paint.warn('The server can still unseal with its other tokens. Fix this before another one fails.')
-          : paint.bad('The server would not start or not unseal.'),
+          : paint.bad('The server would fail to start or to unseal.'),
     ]);
     return hasFault(findings) ? EXIT.unverified : EXIT.done;
   },
@@ -147,7 +147,7 @@ async function storedUnder(
   } catch (error) {
     rethrowBug(error);
     findings.push(
-      warning('storage', `not known whether the seal opens what the server has stored: ${error.message}`, error.hint),
+      warning('storage', `cannot check whether the seal decrypts the server's stored keys: ${error.message}`, error.hint),
     );
     return undefined;
   }
@@ -174,7 +174,7 @@ async function examineSeal(
   const findings: Finding[] = isOurs ? [...overridingVariables(seal, environmentSettings(env))] : [];
   const own = isOurs ? undefined : serverSeal(seal, server);
   if (settings.tokens.length === 0 && plugin?.command === undefined) {
-    findings.push(warning('plugin', `the plugin of seal "${seal.type}" was not tried: it is in an image`));
+    findings.push(warning('plugin', `the plugin of seal "${seal.type}" was not tested: it is in an OCI image`));
   }
   const unwell: (readonly Finding[])[] = [];
   for (const token of settings.tokens) {
@@ -193,7 +193,7 @@ async function examineSeal(
     findings.push(
       warning(
         STORED_KEYS_CHECK,
-        'not known whether the other tokens open what the server has stored: the plugin is not started with a wrong PIN',
+        "cannot check whether the other tokens decrypt the server's stored keys: the plugin is not started with a wrong PIN",
         'Correct the PIN, and run this again before you restart the server.',
       ),
     );
@@ -212,14 +212,14 @@ async function examineSeal(
 function withoutSeal({ output }: Context, { hasStorage }: ServerConfig, path: string): Exit {
   if (!hasStorage) {
     throw new QuorateError('document-invalid', `${path} has neither a seal nor a storage stanza`, {
-      hint: 'Give the file or folder that the server is started with (-config).',
+      hint: "Pass the file or folder from the server's -config option.",
     });
   }
   const findings = [ok('seal', 'no HSM: this server is unsealed with Shamir shares')];
   output.result({ findings: findings.map(toFindingJson), opens: null }, () => [
     ...findingLines(findings, output.paint),
     '',
-    'To seal it with an HSM: quorate hsm config',
+    'To set up auto-unseal with an HSM: quorate hsm config',
   ]);
   return EXIT.done;
 }
@@ -232,8 +232,8 @@ function loneToken({ tokens, threshold }: SealSettings): Finding[] {
     return [
       warning(
         'seal',
-        'it has a single token: if that is lost, nobody can unseal the server, not even with recovery shares',
-        'Keep a backup of its key in another HSM, or use several tokens (quorate hsm config --threshold). If this one stays among them, that takes a new stanza and a restart, but no migration. Afterwards run quorate rotate-root-key --auto-unseal and quorate rotate-keyring, and destroy old snapshots and disks, which this token alone can still decrypt.',
+        'it has a single token: if that token is lost, the server cannot be unsealed, even with recovery key shares',
+        'Back up its key to another HSM, or use several tokens (quorate hsm config --threshold). If you keep this token as one of them, you need a new stanza and a restart, but no migration. Afterwards run quorate rotate-root-key --auto-unseal and quorate rotate-keyring, and destroy old snapshots and disks, which this token alone can still decrypt.',
       ),
     ];
   }
@@ -241,8 +241,8 @@ function loneToken({ tokens, threshold }: SealSettings): Finding[] {
   return [
     warning(
       'seal',
-      `it needs all of its ${tokens.length} tokens: if one is lost, nobody can unseal the server`,
-      'Choose a smaller threshold: that takes a new stanza and a restart, but no migration.',
+      `it needs all of its ${tokens.length} tokens: if one is lost, the server cannot be unsealed`,
+      'Choose a lower threshold. This needs a new stanza and a restart, but no migration.',
     ),
   ];
 }
@@ -252,6 +252,6 @@ async function serverUser(name: string | undefined): Promise<ServerUser | undefi
   const user = userOf(name, await readText('/etc/passwd'), await readText('/etc/group'));
   if (user !== undefined) return user;
   throw new QuorateError('usage', 'there is no such user in /etc/passwd', {
-    hint: 'Give --user NAME of a local user.',
+    hint: 'Pass the name of a local user to --user.',
   });
 }

@@ -16,23 +16,23 @@ export const command = defineCommand({
     'label': { value: 'LABEL', description: 'new label for the token' },
     'so-pin-file': { value: 'FILE', description: "the security officer's PIN in a file of mode 0600" },
     'pin-file': { value: 'FILE', description: 'the new user PIN, in a file of mode 0600' },
-    'erase': { description: 'erase a token that is in use; you have to type its label' },
+    'erase': { description: 'erase a token that is in use; asks you to type its label' },
   },
   examples: [
     {
       command: 'quorate hsm init --label prod-seal',
-      text: 'the first token that is not initialised; asks for both PINs, twice',
+      text: 'initialise the first unused token; asks for both PINs',
     },
     {
       command: 'quorate hsm init --slot 3 --label prod-seal --so-pin-file so.pin --pin-file user.pin',
-      text: 'without a terminal; this never erases a token',
+      text: 'initialise without a terminal; this never erases a token',
     },
-    { command: 'quorate hsm init --token old-seal --label prod-seal --erase', text: 'destroys what is on "old-seal"' },
+    { command: 'quorate hsm init --token old-seal --label prod-seal --erase', text: 'erase "old-seal" and initialise it again' },
   ],
   async run(context, values) {
     const { erase = false } = values;
     const { label } = values;
-    if (label === undefined) throw new QuorateError('usage', 'which label should the token get? Give --label LABEL');
+    if (label === undefined) throw new QuorateError('usage', '--label LABEL is required: the new label for the token');
     const choice = tokenChoice(values);
     const library = await openModule(context, values);
     const { token, objects } = await prepareToken(library, choice, { label, erase });
@@ -128,35 +128,35 @@ async function prepareToken(
     Object.keys(choice).length > 0 ? await library.findToken(choice) : tokens.find(({ flags }) => !flags.initialised);
   if (token === undefined) {
     throw new QuorateError('hsm-token-missing', 'all tokens are already initialised', {
-      hint: 'To erase one of them, give --token LABEL and --erase.',
+      hint: 'To erase one of them, pass --token LABEL and --erase.',
     });
   }
   if (tokens.some((one) => one.slot !== token.slot && one.label === label)) {
     throw new QuorateError('hsm-token-in-use', `another token has the label "${label}"`, {
-      hint: 'If two tokens have the same label, a server may use either.',
+      hint: 'Choose another label: with duplicate labels, a server may use either token.',
     });
   }
   if (!token.flags.initialised) {
     // Some do not say that they are in use.
     const held = await library.withSession(token, {}, (session) => session.countObjects()).catch(() => 0);
     if (held === 0) return { token, objects: 'nothing' };
-    throw new QuorateError('hsm-token-in-use', 'this token claims not to be initialised, but contains objects', {
-      hint: "quorate does not destroy them. Use the vendor's tool if you want that.",
+    throw new QuorateError('hsm-token-in-use', 'the token reports that it is not initialised, but it contains objects', {
+      hint: "quorate does not destroy these objects. To erase them, use the vendor's tool.",
     });
   }
   if (!erase) {
     throw new QuorateError('hsm-token-in-use', `token "${token.label}" is already initialised`, {
-      hint: 'Initialising it again would destroy its keys. If you want that, give --erase.',
+      hint: 'Pass --erase to initialise it again, which destroys its keys.',
     });
   }
   if (token.flags.soPinLocked) {
     throw new QuorateError('pin-locked', `the security officer's PIN of token "${token.label}" is locked`, {
-      hint: "Only the vendor's reset makes this token usable again, without its keys.",
+      hint: "Reset the token with the vendor's tool to use it again. This destroys its keys.",
     });
   }
   if (token.flags.soPinFinalTry) {
     throw new QuorateError('pin-last-try', `one more wrong PIN locks the security officer of token "${token.label}"`, {
-      hint: "quorate does not risk that. Use the vendor's tool once you are sure of the PIN.",
+      hint: "quorate does not use the last attempt. Use the vendor's tool once you are sure of the PIN.",
     });
   }
   const count = await library.withSession(token, {}, (session) => session.countObjects());

@@ -12,10 +12,10 @@ import { keyJson, printable, shownSlot } from './words.ts';
 export const command = defineCommand({
   options: { ...tokenOptions, ...loginOptions },
   examples: [
-    { command: 'quorate hsm inspect --token prod-seal', text: 'asks for the PIN' },
+    { command: 'quorate hsm inspect --token prod-seal', text: 'list the keys; asks for the PIN' },
     {
       command: 'quorate hsm inspect --token prod-seal --pin-file user.pin --format json',
-      text: 'every attribute, for scripts; exit 5 if a key is not fit for a seal',
+      text: 'print every attribute; exits with 5 if a key is unsuitable for a seal',
     },
   ],
   run: (context, values) =>
@@ -37,7 +37,7 @@ function head({ label, model, serial, slot }: Token): string {
 }
 
 function keyLines(keys: readonly JudgedKey[], paint: Paint): string[] {
-  if (keys.length === 0) return ['It has no keys. quorate hsm keygen creates one.'];
+  if (keys.length === 0) return ['The token has no keys. Create one with quorate hsm keygen.'];
   const answer = (is: boolean | undefined, good: boolean): string => {
     const word = is === undefined ? 'unknown' : is ? 'yes' : 'no';
     return is === good ? word : paint.bad(word === 'unknown' ? word : word.toUpperCase());
@@ -45,7 +45,7 @@ function keyLines(keys: readonly JudgedKey[], paint: Paint): string[] {
   const rows = keys.map(({ label, id, type, key, mechanisms, faults }) => {
     const worst = faults.find(({ severity }) => severity === 'unfit');
     const fit =
-      mechanisms.length === 0 ? paint.bad(`nothing: ${worst?.text ?? 'no seal uses it'}`) : mechanisms.join(', ');
+      mechanisms.length === 0 ? paint.bad(`nothing: ${worst?.text ?? 'not a key type for seals'}`) : mechanisms.join(', ');
     const { sensitive, extractable, local } = key.flags;
     return key.class === 'public'
       ? [printable(label), id, type, '', '', '', fit]
@@ -57,7 +57,7 @@ function keyLines(keys: readonly JudgedKey[], paint: Paint): string[] {
       .map(({ text }) => `${paint.warn('note')}  ${printable(label)}: ${text}`),
   );
   return [
-    ...tableLines(rows, ['label', 'id', 'type', 'sensitive', 'extractable', 'local', 'fit for']),
+    ...tableLines(rows, ['label', 'id', 'type', 'sensitive', 'extractable', 'local', 'usable for']),
     ...(notes.length === 0 ? [] : ['', ...notes]),
   ];
 }

@@ -22,19 +22,19 @@ export const command = defineCommand({
     bits: { value: 'N', description: '128, 192 or 256 (AES, default 256); 2048, 3072 or 4096 (RSA, default 3072)' },
   },
   examples: [
-    { command: 'quorate hsm keygen --token prod-seal --label seal-2027', text: 'AES-256, for AES-GCM' },
+    { command: 'quorate hsm keygen --token prod-seal --label seal-2027', text: 'generate an AES-256 key for AES-GCM' },
     {
       command: 'quorate hsm keygen --token prod-seal --label seal-2027 --type rsa --bits 4096 --pin-file user.pin',
-      text: 'RSA, for tokens without AES-GCM',
+      text: 'generate an RSA key, for tokens without AES-GCM',
     },
   ],
   async run(context, values) {
     const { label } = values;
-    if (label === undefined) throw new QuorateError('usage', 'which label should the key get? Give --label LABEL');
+    if (label === undefined) throw new QuorateError('usage', '--label LABEL is required: the label for the new key');
     const type = values.type === 'rsa' ? 'rsa' : 'aes';
     const bits = values.bits ?? DEFAULT_BITS[type];
     if (!(BITS[type] as readonly string[]).includes(bits)) {
-      throw new QuorateError('usage', `--bits is one of ${BITS[type].join(', ')} for ${type.toUpperCase()}`);
+      throw new QuorateError('usage', `--bits must be one of ${BITS[type].join(', ')} for ${type.toUpperCase()}`);
     }
     const id = values.id === undefined ? undefined : parseKeyId(values.id);
     await withLogin(context, values, { write: true }, async (session, library, token) => {

@@ -43,15 +43,15 @@ export async function openModule(context: Context, values: ModuleValues): Promis
   const named = values.module ?? context.env['QUORATE_PKCS11_MODULE'] ?? '';
   if (named === '') {
     const [found] = librariesHere();
-    throw new QuorateError('usage', 'which PKCS#11 library?', {
+    throw new QuorateError('usage', 'no PKCS#11 library specified', {
       hint:
         found === undefined
-          ? 'Give --module FILE, or set QUORATE_PKCS11_MODULE. There is none in the usual places.'
-          : `Give --module FILE, or set QUORATE_PKCS11_MODULE. There is ${found.path} (${found.vendor}).`,
+          ? 'Pass --module FILE, or set QUORATE_PKCS11_MODULE. No library was found in the standard locations.'
+          : `Pass --module FILE, or set QUORATE_PKCS11_MODULE. Found ${found.path} (${found.vendor}).`,
     });
   }
   const timeout = values.timeout ?? '60';
-  if (!/^[1-9]\d{0,3}$/.test(timeout)) throw new QuorateError('usage', '--timeout takes a number of seconds');
+  if (!/^[1-9]\d{0,3}$/.test(timeout)) throw new QuorateError('usage', '--timeout must be a number of seconds');
   const path = named.includes('/') ? resolve(context.cwd, named) : named;
   return createPkcs11Opener(context)(path, { timeout: Number(timeout) * 1000 });
 }
@@ -60,7 +60,7 @@ export async function openModule(context: Context, values: ModuleValues): Promis
 export function tokenChoice({ token: label, serial, slot: text }: TokenValues): TokenChoice {
   const slot = text === undefined ? undefined : parseSlot(text);
   if (slot === undefined && text !== undefined) {
-    throw new QuorateError('usage', '--slot takes a number: 5 or 0x5');
+    throw new QuorateError('usage', '--slot must be a number, such as 5 or 0x5');
   }
   return defined({ label, serial, slot });
 }
@@ -73,7 +73,7 @@ export async function readPin(context: Context, values: PinValues, question: str
   const { 'pin-file': file, 'pin-fd': descriptor, 'pin-credential': credential } = values;
   const none = values['without-pin'] === true ? true : undefined;
   if ([file, descriptor, credential, none].filter((one) => one !== undefined).length > 1) {
-    throw new QuorateError('usage', 'give one of --pin-file, --pin-fd, --pin-credential and --without-pin');
+    throw new QuorateError('usage', 'use only one of --pin-file, --pin-fd, --pin-credential and --without-pin');
   }
   if (none !== undefined) return new Secret(new Uint8Array());
   if (file !== undefined) return readPinFile(context, file);
@@ -81,7 +81,7 @@ export async function readPin(context: Context, values: PinValues, question: str
     return asPin(await readCredential(context.env, credential), `the credential ${credential}`);
   }
   if (descriptor === undefined) return askPin(context, question, '--pin-file FILE');
-  if (!/^\d{1,4}$/.test(descriptor)) throw new QuorateError('usage', '--pin-fd takes the number of a file descriptor');
+  if (!/^\d{1,4}$/.test(descriptor)) throw new QuorateError('usage', '--pin-fd must be a file descriptor number');
   const held = await readSecretDescriptor(Number(descriptor), { form: 'bytes', limit: PIN_LIMIT });
   return asPin(held, `descriptor ${descriptor}`);
 }
@@ -92,7 +92,7 @@ export async function readPinFile(context: Context, file: string): Promise<Secre
   if (held.expose(([first, second, third]) => first === 0xef && second === 0xbb && third === 0xbf)) {
     held.wipe();
     throw new QuorateError('pin-unusable', `${file} begins with a byte order mark, which is not part of a PIN`, {
-      hint: 'Nothing was sent to the token. An editor may have added it: printf %s PIN > FILE creates a file without it.',
+      hint: 'Nothing was sent to the token. Recreate the file without the mark: printf %s PIN > FILE',
     });
   }
   return asPin(held, file);
@@ -146,12 +146,12 @@ async function readCredential(env: Readonly<Record<string, string | undefined>>,
       hint: 'Add LoadCredential= to its unit, or use --pin-file.',
     });
   }
-  if (!/^[A-Za-z0-9_][\w.-]*$/.test(name)) throw new QuorateError('usage', 'this is not the name of a credential');
+  if (!/^[A-Za-z0-9_][\w.-]*$/.test(name)) throw new QuorateError('usage', 'invalid systemd credential name');
   const path = join(folder, name);
   const { mode } = await stat(path).catch((error: unknown) => {
     throw fileError(path, error);
   });
-  if ((mode & WORLD) !== 0) throw new QuorateError('file-mode', `${path} can be read by everybody`);
+  if ((mode & WORLD) !== 0) throw new QuorateError('file-mode', `${path} is world-readable`);
   const bytes = await readBounded(path, PIN_LIMIT);
   try {
     return new Secret(bytes);

@@ -1,14 +1,14 @@
 export const pinOptions = {
-  'pin-file': { value: 'FILE', description: "the user's PIN in a file of mode 0600" },
-  'pin-fd': { value: 'N', description: 'the PIN from an open file descriptor; 0 is standard input' },
-  'pin-credential': { value: 'NAME', description: 'the PIN from a systemd credential of this unit' },
+  'pin-file': { value: 'FILE', description: 'read the user PIN from this file (mode 0600)' },
+  'pin-fd': { value: 'N', description: 'read the PIN from this file descriptor; 0 is standard input' },
+  'pin-credential': { value: 'NAME', description: 'read the PIN from this systemd credential' },
   'last-try': { description: 'try the PIN even if a wrong one would lock the token' },
 } as const;
 
 /** The same, for tokens that open without a PIN too. */
 export const loginOptions = {
   ...pinOptions,
-  'without-pin': { description: 'the PIN is typed at the device, or the token needs none' },
+  'without-pin': { description: 'the PIN is entered on the device, or the token needs none' },
 } as const;
 
 export interface PinValues {

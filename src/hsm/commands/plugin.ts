@@ -9,27 +9,27 @@ export const command = defineCommand({
   arguments: [{ name: 'ACTION', description: 'install' }],
   options: {
     dir: { value: 'DIR', description: "the server's plugin_directory: a folder that only root can write" },
-    node: { value: 'FILE', description: 'the Node.js that runs the plugin (default: the one that runs quorate)' },
+    node: { value: 'FILE', description: 'Node.js binary for the plugin (default: the one that runs quorate)' },
     name: { value: 'NAME', description: 'file name of the plugin (default: quorate-kms)' },
     replace: { description: 'replace another version, which a running server may still need' },
   },
   examples: [
     {
       command: 'quorate hsm plugin install --dir /etc/openbao/plugins',
-      text: 'installs it, and prints the plugin stanza',
+      text: 'install the plugin and print its stanza',
     },
     {
       command: 'quorate hsm plugin install --dir /etc/openbao/plugins --name quorate-kms-2 --node /usr/bin/node',
-      text: 'next to the plugin that a server is using, for another Node.js',
+      text: 'install beside the plugin in use, with another Node.js',
     },
   ],
   async run(context, values, [action]) {
     if (action !== 'install') {
-      throw new QuorateError('usage', 'the only action is install: quorate hsm plugin install');
+      throw new QuorateError('usage', 'unknown action: use quorate hsm plugin install');
     }
     if (values.dir === undefined) {
-      throw new QuorateError('usage', 'where should it be installed? Give --dir DIR', {
-        hint: "It is the plugin_directory in the server's configuration.",
+      throw new QuorateError('usage', '--dir DIR is required', {
+        hint: "Pass the plugin_directory from the server's configuration.",
       });
     }
     const installed = await installPlugin({
@@ -41,17 +41,17 @@ export const command = defineCommand({
     const stanza = pluginStanza(installed);
     const { output } = context;
     output.say(
-      `${output.paint.good('ok')}    ${installed.path} ${installed.unchanged ? 'was already there' : 'installed'}`,
+      `${output.paint.good('ok')}    ${installed.path} ${installed.unchanged ? 'was already installed' : 'installed'}`,
     );
     output.say(`      It runs with ${installed.node}.`);
     if (installed.closed !== undefined) {
       output.warn(
-        `${installed.closed} is not accessible to all users. If the server's user cannot access it, give another Node.js with --node.`,
+        `${installed.closed} is not accessible to all users. If the server's user cannot access it, choose another Node.js with --node.`,
       );
     }
     // A server does not start with two of them.
-    output.say("      The server's configuration needs this plugin stanza, in place of an older one.");
-    if (values.name === undefined) output.say('      quorate hsm config writes it too, together with the seal stanza.');
+    output.say("      Add this plugin stanza to the server's configuration, replacing any older one.");
+    if (values.name === undefined) output.say('      quorate hsm config also generates it, together with the seal stanza.');
     output.result({ ...installed, stanza: stanza.join('\n') }, () => stanza);
     return undefined;
   },

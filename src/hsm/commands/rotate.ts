@@ -27,28 +27,28 @@ import { printable } from './words.ts';
 
 /** `quorate hsm rotate`: the next key under a seal, and the proof that the server uses it and needs no other. */
 export const command = defineCommand({
-  arguments: [{ name: 'CONFIG', description: "the server's configuration: a file, or a folder" }],
+  arguments: [{ name: 'CONFIG', description: "the server's configuration file or folder" }],
   options: {
     label: { value: 'LABEL', description: 'create the next key with this label on every token of the seal' },
     snapshot: {
       value: 'FILE',
       repeat: true,
-      description: 'show which keys a Raft snapshot needs; exit 5 if not exactly those of CONFIG',
+      description: 'show which keys a Raft snapshot needs; exit 5 if they differ from CONFIG',
     },
     credentials: { value: 'DIR', description: 'folder with the systemd credentials of the running server' },
   },
   examples: [
     {
       command: 'quorate hsm rotate /etc/openbao/openbao.hcl --label seal-2028',
-      text: 'creates and tests the key, and shows the next steps',
+      text: 'create and test the key, and show the next steps',
     },
     {
       command: 'quorate hsm rotate /etc/openbao/openbao.hcl --snapshot now.snap',
-      text: 'after the restarts, with a new snapshot: checks that the new key is in use',
+      text: 'after the restarts, check with a new snapshot that the new key is in use',
     },
     {
       command: 'quorate hsm rotate /etc/openbao/openbao.hcl --snapshot weekly-1.snap --snapshot weekly-2.snap',
-      text: 'before you destroy the old key: checks whether an older snapshot still needs it',
+      text: 'before you destroy the old key, check whether older snapshots still need it',
     },
   ],
   async run(context, values, [path = '']) {
@@ -58,7 +58,7 @@ export const command = defineCommand({
     if (found === undefined || found.seal.type !== OWN_PLUGIN || hasFault(findings)) {
       for (const line of findingLines(findings, context.output.paint)) context.output.say(line);
       throw new QuorateError('document-invalid', 'this configuration has no valid seal "quorate-kms"', {
-        hint: 'quorate hsm config --check shows what is wrong. This command does not rotate the keys of other seals.',
+        hint: 'Run quorate hsm config --check to see the problems. This command rotates only the keys of quorate-kms seals.',
       });
     }
     const settings = settingsOf(found, 'openbao', known);
@@ -68,7 +68,7 @@ export const command = defineCommand({
     if ((label === undefined) === (snapshot.length === 0)) {
       throw new QuorateError(
         'usage',
-        'give either --label, to create the next key, or --snapshot, to see which keys are in use',
+        'pass either --label, to create the next key, or --snapshot, to see which keys are in use',
       );
     }
     if (label === undefined) return prove(context, settings, tools, snapshot);
@@ -112,7 +112,7 @@ async function prepare(
         ? []
         : ['     and remove these, which would override it:', ...overriding.map((one) => `       ${one}`)]),
       '  2. Restart the standbys one by one, then step the leader down and restart it.',
-      '     The new leader encrypts its stored keys again; until then, they need the',
+      '     The new leader re-encrypts the stored keys. Until then, they still need the',
       '     old key.',
       '  3. Take a snapshot, and check it:',
       `       ${serverCli()} operator raft snapshot save now.snap`,
@@ -155,7 +155,7 @@ async function prove(
   const { paint } = context.output;
   context.output.result({ snapshots: verdicts, onlyConfiguredKeys: only, unseen }, () => [
     ...verdicts.flatMap(({ file, blobs, needs, without }) => [
-      `${printable(file)}: ${counted(blobs, 'blob', 'blobs')} of quorate-kms`,
+      `${printable(file)}: ${counted(blobs, 'blob', 'blobs')} encrypted by quorate-kms`,
       ...needs.map(
         ({ configured, ...needed }) =>
           `  ${configured ? paint.good('in use') : paint.bad('NEEDED')}  key "${printable(needed.key)}" (id ${printable(needed.id)}) on token "${printable(needed.token)}" (serial ${printable(needed.serial)})${configured ? '' : `, which ${nowAnother(needed, settings, present)}`}`,
@@ -173,7 +173,7 @@ async function prove(
       ? paint.good('The configured keys are in use, and no others are needed.')
       : only
         ? paint.bad(
-            'No other keys are needed, but not all tokens have a share. The server encrypts its keys again when it is next unsealed with all tokens: restart it, one peer at a time, and take another snapshot.',
+            'No other keys are needed, but not all tokens hold a share. The server re-encrypts its keys when it is next unsealed with all tokens: restart the peers one at a time, and take another snapshot.',
           )
         : paint.bad('Do not destroy any old key: a snapshot needs it, or could not be checked.'),
   ]);

@@ -16,22 +16,22 @@ export const command = defineCommand({
     ...loginOptions,
     'key': { value: 'LABEL', description: 'label of the key; not needed if there is only one' },
     'key-id': { value: 'HEX', description: 'id of the key (CKA_ID)' },
-    'rounds': { value: 'N', description: `how often to encrypt and decrypt (default: ${DEFAULT_ROUNDS})` },
+    'rounds': { value: 'N', description: `number of encrypt/decrypt rounds (default: ${DEFAULT_ROUNDS})` },
     'oaep-hash': { value: 'HASH', choices: OAEP_HASHES, description: 'the hash of RSA-OAEP (default: sha256)' },
   },
   examples: [
     {
       command: 'quorate hsm test --token prod-seal --key seal-2027',
-      text: 'encrypts and decrypts, and checks that tampered ciphertexts are refused',
+      text: 'encrypt and decrypt, and check that tampered ciphertexts are rejected',
     },
     {
       command: 'quorate hsm test --token prod-seal --key seal-2027 --rounds 1000 --pin-file user.pin --format json',
-      text: 'latency figures',
+      text: 'measure latency',
     },
   ],
   async run(context, values) {
     const rounds = values.rounds ?? DEFAULT_ROUNDS.toString();
-    if (!/^[1-9]\d{0,5}$/.test(rounds)) throw new QuorateError('usage', '--rounds takes a number from 1');
+    if (!/^[1-9]\d{0,5}$/.test(rounds)) throw new QuorateError('usage', '--rounds must be a whole number from 1 to 999999');
     const oaepHash = OAEP_HASHES.find((hash) => hash === values['oaep-hash']) ?? 'sha256';
     const id = values['key-id'] === undefined ? undefined : parseKeyId(values['key-id']);
     await withLogin(context, values, {}, async (session, library, token) => {
@@ -47,7 +47,7 @@ export const command = defineCommand({
         () => [
           `${paint.good('ok')}    ${result.mechanism} with key "${key.label}" (${key.type}) on token "${token.label}"`,
           `      ${result.rounds} round trips   ${timing('encrypt', result.encrypt)}   ${timing('decrypt', result.decrypt)}`,
-          `      refused when changed: ${result.refused.join(', ')}`,
+          `      tampering detected in: ${result.refused.join(', ')}`,
           ...key.faults.map(({ text }) => `      ${paint.warn('note')}  ${text}`),
         ],
       );

@@ -14,10 +14,10 @@ export const command = defineCommand({
     mechanisms: { description: 'also list the mechanisms of each token' },
   },
   examples: [
-    { command: 'quorate hsm tokens', text: 'lists the PKCS#11 libraries that are installed on this machine' },
+    { command: 'quorate hsm tokens', text: 'list the PKCS#11 libraries that are installed on this machine' },
     {
       command: 'quorate hsm tokens --module /usr/lib/softhsm/libsofthsm2.so',
-      text: 'lists its slots and tokens, and whether a PIN is about to be locked; does not log in',
+      text: 'list slots, tokens and PIN lockout state, without logging in',
     },
   ],
   async run(context, values) {
@@ -27,7 +27,7 @@ export const command = defineCommand({
       const found = librariesHere();
       context.output.result({ libraries: found }, () =>
         found.length === 0
-          ? ['There is no PKCS#11 library in the usual places. Give yours with --module FILE.']
+          ? ['No PKCS#11 library was found in the standard locations. Pass --module FILE.']
           : [
               ...tableLines(
                 found.map(({ vendor, path }) => [vendor, path]),
@@ -84,18 +84,18 @@ function tokenLines(token: Token, mechanisms: readonly string[], paint: Paint): 
 }
 
 function brokenLines({ slot, message }: BrokenSlot, paint: Paint): string[] {
-  return [paint.bad('(does not answer)'), ...tableLines([['  slot', shownSlot(slot)]]), `  ${message}`];
+  return [paint.bad('(not responding)'), ...tableLines([['  slot', shownSlot(slot)]]), `  ${message}`];
 }
 
 /** The state of the PINs in words, and whether it is one to be alarmed by. */
 function stateOf({ flags, label }: Token): readonly [string, boolean] {
-  if (!flags.initialised) return ['none yet: quorate hsm init sets it', false];
-  if (flags.errorState) return ['the token is in its error state', true];
+  if (!flags.initialised) return ['not set yet: run quorate hsm init', false];
+  if (flags.errorState) return ['the token is in an error state', true];
   if (flags.userPinLocked)
     return ['LOCKED after too many wrong attempts: only the security officer can unlock it', true];
   if (flags.userPinFinalTry) return ['LAST TRY: one more wrong PIN locks it', true];
   if (flags.userPinCountLow) return [`"${printable(label)}" has had wrong PINs since the last login`, true];
-  if (flags.protectedPath) return ['typed at the device', false];
+  if (flags.protectedPath) return ['entered on the device', false];
   if (!flags.userPinSet) return ['not set by the security officer', true];
   return [flags.userPinToBeChanged ? 'set, but has to be changed' : 'ok, no failed attempts', false];
 }

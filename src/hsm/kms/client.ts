@@ -241,7 +241,7 @@ export class KmsPlugin {
     const handshake = readHandshake(await line);
     if (handshake !== undefined) return handshake;
     const said = this.log.at(-1)?.message;
-    throw this.#failure(said ?? 'the plugin did not say where to connect');
+    throw this.#failure(said ?? 'the plugin did not complete the handshake');
   }
 
   async #connect({ socket, certificate }: Handshake, own: ReturnType<typeof makeCertificate>): Promise<void> {

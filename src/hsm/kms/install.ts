@@ -54,7 +54,7 @@ export async function installPlugin({
   name = PLUGIN_FILE,
   replace = false,
 }: InstallOptions): Promise<Installed> {
-  if (!/^[\w.-]+$/.test(name)) throw new QuorateError('usage', '--name takes a file name without a path');
+  if (!/^[\w.-]+$/.test(name)) throw new QuorateError('usage', '--name must be a file name without a path');
   const text = await pluginFor(await checkedNode(node));
   const sha256 = createHash('sha256').update(text).digest('hex');
   const path = join(await checkedFolder(folder), name);
@@ -93,7 +93,7 @@ export async function installPlugin({
 
 function describeUnwritable(folder: string): QuorateError {
   return new QuorateError('file-invalid', `cannot write to ${folder}`, {
-    hint: 'Run the command as the owner of the folder, who should be root.',
+    hint: "Run the command as the folder's owner, which should be root.",
   });
 }
 
@@ -115,7 +115,7 @@ async function tryOut(path: string, node: string): Promise<void> {
     });
   }
   throw new QuorateError('program-failed', `the plugin does not run with ${node}`, {
-    hint: '--node takes the absolute path of Node.js 22.15 or later. The folder must not be mounted noexec.',
+    hint: 'Pass the absolute path of Node.js 22.15 or later to --node, and check that the folder is not mounted noexec.',
   });
 }
 
@@ -135,7 +135,7 @@ export function pluginStanza({ path, sha256 }: Pick<Installed, 'path' | 'sha256'
 async function pluginFor(node: string): Promise<Buffer> {
   const template = await readFile(TEMPLATE).catch(() => {
     throw new QuorateError('program-missing', 'this installation has no KMS plugin', {
-      hint: 'It needs a C++ compiler: in a checkout, sh bin/setup --package builds it.',
+      hint: 'Build it in a checkout with sh bin/setup --package, which needs a C++ compiler.',
     });
   });
   // The mark is in the second line only; what follows is the program, byte for byte.
@@ -151,8 +151,8 @@ async function checkedNode(node: string): Promise<string> {
     () => false,
   );
   if (!isAbsolute(node) || !usable) {
-    throw new QuorateError('program-missing', `there is no program ${node}`, {
-      hint: "--node takes the absolute path of a Node.js that the server's user can run.",
+    throw new QuorateError('program-missing', `${node} is not an executable file`, {
+      hint: "Pass --node the absolute path of a Node.js binary that the server's user can run.",
     });
   }
   if (!PLAIN_PATH.test(node))
@@ -176,13 +176,13 @@ async function checkedFolder(folder: string): Promise<string> {
   const path = await realpath(folder).catch(() => folder);
   const info = await stat(path).catch(() => undefined);
   if (info?.isDirectory() !== true) {
-    throw new QuorateError('file-missing', `there is no folder ${folder}`, {
+    throw new QuorateError('file-missing', `the folder ${folder} does not exist`, {
       hint: "Create it, owned by root, with mode 755. It is the server's plugin_directory.",
     });
   }
   if ((info.mode & OTHERS_WRITE) !== 0) {
     throw new QuorateError('file-mode', `other users can write to ${folder}`, {
-      hint: `chmod go-w ${folder}: anybody who can write there may be able to have the server run other programs.`,
+      hint: `Run chmod go-w ${folder}: a user who can write there may be able to make the server run other programs.`,
     });
   }
   return path;

@@ -40,7 +40,7 @@ const MEANINGS: readonly (readonly [readonly string[], Meaning])[] = [
     {
       code: 'pin-wrong',
       words: 'the token refused the PIN',
-      hint: 'Make sure of the PIN before you try again: tokens lock it after a few wrong attempts. quorate hsm tokens shows whether that is close.',
+      hint: 'Check the PIN before you try again: tokens lock after a few wrong attempts. quorate hsm tokens shows the lockout state.',
     },
   ],
   [
@@ -73,7 +73,7 @@ const MEANINGS: readonly (readonly [readonly string[], Meaning])[] = [
     {
       code: 'hsm-token-missing',
       words: 'the token is not available',
-      hint: 'Is it plugged in, powered, and reachable from here? quorate hsm tokens lists what the library sees.',
+      hint: 'Check that the HSM is connected, powered on and reachable. quorate hsm tokens lists the available tokens.',
     },
   ],
   [
@@ -95,7 +95,7 @@ const MEANINGS: readonly (readonly [readonly string[], Meaning])[] = [
     {
       code: 'hsm-key-unfit',
       words: 'the key is not allowed to do this',
-      hint: 'quorate hsm inspect shows what it is allowed to do.',
+      hint: "Run quorate hsm inspect to see the key's attributes.",
     },
   ],
   [
@@ -111,7 +111,7 @@ const MEANINGS: readonly (readonly [readonly string[], Meaning])[] = [
     {
       code: 'hsm-failed',
       words: 'other programs have too many sessions with the token',
-      hint: 'Close them (a server that uses the token is one), or wait, and try again.',
+      hint: 'Close other sessions (a server that uses the token has some), or wait and try again.',
     },
   ],
 ];
@@ -155,7 +155,7 @@ export function failureOf(call: string, error: unknown): QuorateError {
   const known = MEANINGS.find(([names]) => names.includes(meant))?.[1];
   if (call === 'C_Login' && !NOT_THE_PIN.has(name) && !isOfLogin(known?.code)) {
     return new QuorateError('pin-unclear', `the login failed, perhaps because of a wrong PIN (${name} from ${call})`, {
-      hint: 'Make sure of the PIN before you try again: tokens lock it after a few wrong attempts. quorate hsm tokens shows whether that is close.',
+      hint: 'Check the PIN before you try again: tokens lock after a few wrong attempts. quorate hsm tokens shows the lockout state.',
     });
   }
   if (known !== undefined) {

@@ -29,7 +29,7 @@ function answer({ on, method, args }: Request): unknown {
     return last;
   }
   const session = sessions.get(on);
-  if (session === undefined) throw new QuorateError('bug', 'this session is not open');
+  if (session === undefined) throw new QuorateError('bug', 'the PKCS#11 session is not open');
   if (method === 'close') sessions.delete(on);
   return call(session, method, args);
 }
@@ -44,7 +44,7 @@ function become({ uid, gids }: ProcessUser): void {
 
 function call(target: object, method: string, args: readonly unknown[]): unknown {
   const found: unknown = Reflect.get(target, method);
-  if (typeof found !== 'function') throw new QuorateError('bug', `there is no ${method}`);
+  if (typeof found !== 'function') throw new QuorateError('bug', `unknown PKCS#11 method ${method}`);
   return Reflect.apply(found, target, args) as unknown;
 }
 

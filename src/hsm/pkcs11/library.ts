@@ -209,7 +209,7 @@ function initialise(module: PKCS11, path: string): boolean {
     const name = answerOf(error)?.name ?? 'no CKR value';
     if (name === 'CKR_CRYPTOKI_ALREADY_INITIALIZED') return false;
     throw new QuorateError('hsm-library-invalid', `${path} does not start (${name} from C_Initialize)`, {
-      hint: "Its own configuration file or service is missing or wrong: see the vendor's documentation.",
+      hint: "Check the library's configuration file and service: see the vendor's documentation.",
     });
   }
 }
@@ -217,7 +217,7 @@ function initialise(module: PKCS11, path: string): boolean {
 /** What dlopen said, by the kind of fault only: its text can quote the file. */
 function unloadable(path: string, error: unknown): QuorateError {
   const text = error instanceof Error ? error.message : '';
-  const hint = 'Give the path of the PKCS#11 library (.so) that came with the HSM.';
+  const hint = 'Use the path of the PKCS#11 library (.so) that came with the HSM.';
   const answer = answerOf(error);
   const why =
     answer !== undefined
@@ -279,7 +279,7 @@ function initialiseIn(
 function assertLabel(label: string): number {
   const bytes = new TextEncoder().encode(label).length;
   if (bytes === 0 || bytes > LABEL_BYTES) {
-    throw new QuorateError('usage', `a token's label has 1 to ${LABEL_BYTES} bytes`);
+    throw new QuorateError('usage', `a token label must be 1 to ${LABEL_BYTES} bytes long`);
   }
   if (label.endsWith(' ') || /\p{Cc}/u.test(label)) {
     throw new QuorateError('usage', "a token's label cannot end with a space or contain a control character", {
@@ -299,7 +299,7 @@ function findMade(library: Pkcs11Library, before: readonly Token[], token: Token
   const [made, ...others] = look().filter((one) => one.slot === token.slot || !known.has(one.serial));
   if (made === undefined) {
     throw new QuorateError('hsm-token-missing', `the token was initialised as "${label}", but has disappeared`, {
-      hint: 'quorate hsm tokens lists the tokens that are there.',
+      hint: 'Run quorate hsm tokens to list the available tokens.',
     });
   }
   if (others.length > 0) {

@@ -177,7 +177,7 @@ class Host {
       const how = by === null ? 'ended' : `crashed (${by})`;
       void this.#words.whole().then(() => {
         const error = new QuorateError('hsm-failed', `${path}: the library ${how} in ${method}`, {
-          hint: "The vendor's log may say why. Try again, or use another version of the library.",
+          hint: "Check the vendor's log for the cause. Try again, or use another version of the library.",
         });
         this.#fail(this.#words.added(error));
       });
@@ -201,7 +201,7 @@ class Host {
           new QuorateError(
             'hsm-timeout',
             `${this.#path}: no response from the library within ${limit / 1000} s (${method})`,
-            { hint: 'Is the HSM switched on and reachable? quorate has ended the process that waited for it.' },
+            { hint: 'Check that the HSM is powered on and reachable. quorate has terminated the process that was waiting for it.' },
           ),
         );
       }, limit);

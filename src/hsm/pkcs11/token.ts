@@ -142,11 +142,11 @@ function othersThere(tokens: readonly Token[], { label, slot }: TokenChoice): st
   }
   const there = tokens.filter(({ flags }) => flags.initialised);
   if (there.length === 0) {
-    return 'No token is initialised: is the HSM connected? A new token needs quorate hsm init.';
+    return 'No token is initialised. Check that the HSM is connected, or initialise a new token with quorate hsm init.';
   }
   const successor = there.find((one) => one.label === label);
   return successor === undefined
-    ? `There are ${there.map((one) => `"${one.label}"`).join(', ')}.`
+    ? `Available tokens: ${there.map((one) => `"${one.label}"`).join(', ')}.`
     : `Another token has this label, with the serial number ${successor.serial}: if it is the replacement, use that number.`;
 }
 

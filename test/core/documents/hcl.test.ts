@@ -117,14 +117,14 @@ options = { "quoted key" = "v" }
     ['a = nothing', 'bao.hcl:1:12'],
     ['{"a": 1', 'bao.hcl'],
     // What the servers read otherwise, or not at all (OpenBao 2.7.2).
-    ['seal "x" {\n  pin = 012345678\n}', 'bao.hcl:2:9: a value is missing here; text stands in quotes'],
-    ['a = -09', 'bao.hcl:1:5: a value is missing here; text stands in quotes'],
-    ['a = 9223372036854775808', 'bao.hcl:1:5: this number has more than the 64 bits'],
-    ['{"a": 9223372036854775808}', 'bao.hcl: this number has more than the 64 bits'],
-    ['a =\u00a01', 'bao.hcl:1:4: U+00A0 (a no-break space): this is a blank that servers do not take'],
-    ['a = 1\vb = 2', 'bao.hcl:1:6: this is a blank that servers do not take'],
-    ['a = \u201cb\u201d', 'bao.hcl:1:5: U+201C (\u201c): a value is missing here; text stands in quotes'],
-    ['\ufeffa = 1', 'bao.hcl:1:1: U+FEFF (a byte order mark): this is a blank that servers do not take'],
+    ['seal "x" {\n  pin = 012345678\n}', 'bao.hcl:2:9: expected a value; strings must be in quotes'],
+    ['a = -09', 'bao.hcl:1:5: expected a value; strings must be in quotes'],
+    ['a = 9223372036854775808', 'bao.hcl:1:5: this number does not fit in 64 bits'],
+    ['{"a": 9223372036854775808}', 'bao.hcl: this number does not fit in 64 bits'],
+    ['a =\u00a01', 'bao.hcl:1:4: U+00A0 (a no-break space): the server does not accept this whitespace character'],
+    ['a = 1\vb = 2', 'bao.hcl:1:6: the server does not accept this whitespace character'],
+    ['a = \u201cb\u201d', 'bao.hcl:1:5: U+201C (\u201c): expected a value; strings must be in quotes'],
+    ['\ufeffa = 1', 'bao.hcl:1:1: U+FEFF (a byte order mark): the server does not accept this whitespace character'],
     [`a ${'{ a '.repeat(40)}`, 'bao.hcl'],
   ])('that is broken is refused with its place: %j', (text, place) => {
     expect(() => parse(text)).toThrow(expect.objectContaining({ code: 'document-invalid' }));

@@ -59,12 +59,12 @@ it.each([
   ['a key or a certificate', Buffer.from('-----BEGIN PRIVATE KEY-----\n').toString('base64')],
   ['a JSON Web Token', `eyJhbGciOiJFUzI1NiJ9.eyJzdWIiOiJ4In0.${'c2ln'.repeat(9)}`],
   ['a token', 's.Qm3xZ8rT1vKp7LwN2cYb5HdA'],
-  ['what looks like a share or a token', 'ab'.repeat(33)],
-  ['text of several lines', 'one\ntwo'],
+  ['a value that looks like a share or a token', 'ab'.repeat(33)],
+  ['multi-line text', 'one\ntwo'],
 ])('names %s in place of a path by its kind, and does not repeat it', async (kind, given) => {
   for (const path of [given, join(folder, given)]) {
     const error = await readText(path).catch((thrown: unknown) => thrown);
-    expect(error).toMatchObject({ message: `${kind} was given where the path of a file belongs; it is not shown` });
+    expect(error).toMatchObject({ message: `expected a file path, but got ${kind} (not shown)` });
   }
 });
 

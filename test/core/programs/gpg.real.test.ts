@@ -46,7 +46,7 @@ describe('decrypt', () => {
     try {
       await expect(program.decrypt(message, { home: empty })).rejects.toMatchObject({
         code: 'share-undecryptable',
-        message: 'the secret key for this message is not here',
+        message: 'gpg does not have the secret key for this message',
       });
     } finally {
       await rm(empty, { recursive: true, force: true });
@@ -58,11 +58,11 @@ describe('decrypt', () => {
   test('says whether a message is damaged, or only followed by something', async () => {
     const message = await sealed();
     const flipped = (at: number): Uint8Array => message.map((byte, index) => (index === at ? byte ^ 1 : byte));
-    const damaged = /damaged, or was changed/;
+    const damaged = /damaged, or was modified/;
     // The wrapped session key; the content; the end, cut by one byte and by many.
     for (const bytes of [flipped(90), flipped(message.length - 3), message.slice(0, -1), message.slice(0, -15)])
       await expect(program.decrypt(bytes, { home: home.path })).rejects.toThrow(damaged);
-    await expect(program.decrypt(Buffer.from([...message, 0x0a]), { home: home.path })).rejects.toThrow(/besides it/);
+    await expect(program.decrypt(Buffer.from([...message, 0x0a]), { home: home.path })).rejects.toThrow(/extra data after it/);
   });
 
   test('can be cancelled', async () => {
@@ -77,9 +77,9 @@ describe('decrypt', () => {
   });
 
   test.each([
-    ['is cancelled', 'echo "ERR 83886179 cancelled"', 'cancelled', /not given/],
+    ['is cancelled', 'echo "ERR 83886179 cancelled"', 'cancelled', /entry was cancelled/],
     ['is wrong', 'echo "D wrong"; echo OK', 'share-undecryptable', /was wrong/],
-    ['does not come', 'echo "ERR 83886142 timeout"', 'share-undecryptable', /in time/],
+    ['does not come', 'echo "ERR 83886142 timeout"', 'share-undecryptable', /timed out/],
   ])('says when the passphrase %s', async (_, answer, code, message) => {
     const own = await gnupgHome();
     try {

@@ -157,7 +157,7 @@ describe('a file that another program saved', () => {
     const secret = readFileSync(at('dana'), 'utf8');
     for (const [text, why] of [
       [secret.replaceAll('\n', '\r\n'), /Windows/],
-      [secret.trimEnd(), /last line/],
+      [secret.trimEnd(), /does not end with a newline/],
       [`\ufeff${secret}`, /byte order mark/],
     ] as const) {
       writeFileSync(at('spoilt'), text, { mode: 0o600 });

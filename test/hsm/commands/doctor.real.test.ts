@@ -73,7 +73,7 @@ it('says that the server still opens where enough tokens are well, and no more t
     (await run('doctor', 'now.hcl')).stdout.trimEnd().split('\n').at(-1) ?? '';
   expect(await verdict()).toMatch(/^The server can still unseal with its other tokens/);
   await doctor('both.hcl', (text) => text.replace('"two"', '"gone"').replace(/(threshold += )"1"/, '$1"2"'));
-  expect(await verdict()).toBe('The server would not start or not unseal.');
+  expect(await verdict()).toBe('The server would fail to start or to unseal.');
 });
 
 it('says that a server which people unseal needs a migration first', async () => {
@@ -82,9 +82,9 @@ it('says that a server which people unseal needs a migration first', async () =>
   const [status, faults] = await doctor('both.hcl', (text) => storage + text);
   expect([status, faults]).toEqual([
     0,
-    [expect.stringMatching(/^migration: .* unseal shares: .* until it is migrated$/)],
+    [expect.stringMatching(/^migration: .* a Shamir seal: .* until it is migrated$/)],
   ]);
-  const verdict = 'Restarted, the server stays sealed until it is migrated.';
+  const verdict = 'After a restart, the server stays sealed until its seal is migrated.';
   expect((await run('doctor', 'now.hcl')).stdout).toContain(verdict);
   await doctor('both.hcl', (text) => text.replace('seal "quorate-kms" {', '$&\n  disabled = "true"'));
   expect((await run('doctor', 'now.hcl')).stdout).toContain(verdict);
@@ -96,7 +96,7 @@ it('does not say that the other tokens open the server where a wrong PIN kept it
   );
   expect([status, faults.join('\n')]).toEqual([
     5,
-    expect.stringMatching(/^token "two": .*\[pin-wrong\]\nstored keys: not known whether/) as unknown,
+    expect.stringMatching(/^token "two": .*\[pin-wrong\]\nstored keys: cannot check whether/) as unknown,
   ]);
 });
 
@@ -133,7 +133,7 @@ it.skipIf(process.getuid?.() !== 0)('tries library and plugin as the user of the
     return findings.map(({ level, about, text, mend = '' }) => `${level} ${about}: ${text}${mend}`).join('\n');
   };
   await chmod(hsm.folder, 0o700);
-  expect(await asNobody()).toMatch(/^fault token "one": for nobody: .* nobody may lack the right to its files/m);
+  expect(await asNobody()).toMatch(/^fault token "one": for nobody: .* check that nobody can access the token's files/m);
   await promisify(execFile)('chown', ['-R', 'nobody', hsm.folder]);
   const found = await asNobody();
   await promisify(execFile)('chown', ['-R', 'root', hsm.folder]);
@@ -204,7 +204,7 @@ it("tries another maker's plugin, whose settings it does not know", async () => 
   const inImage = (text: string): string => named(text).replace(/command +=.*/, 'image = "acme/kms"');
   expect(await doctor('both.hcl', inImage)).toEqual([
     0,
-    ['plugin: the plugin of seal "acme" was not tried: it is in an image'],
+    ['plugin: the plugin of seal "acme" was not tested: it is in an OCI image'],
   ]);
 });
 
@@ -220,7 +220,7 @@ it.each<[string, (text: string) => string, ...RegExp[]]>([
     'a key that is not there, and another hash',
     (text) => text.replace('"seal"', '"none"').replace(/"[0-9a-f]{64}"/, `"${'0'.repeat(64)}"`),
     /token "one": the token has no key "none"/,
-    /the SHA-256 of .* is not the one in sha256sum/,
+    /the SHA-256 of .* does not match sha256sum/,
   ],
   [
     'a mechanism of another key, and a plugin that is not there',
@@ -262,6 +262,6 @@ it('names what others could change', async () => {
   await chmod(join(folder, 'plugins'), 0o755);
   expect([status, faults[0]]).toEqual([
     5,
-    expect.stringMatching(/other users than its owner can write to .*plugins/) as unknown,
+    expect.stringMatching(/plugins is writable by users other than its owner/) as unknown,
   ]);
 });

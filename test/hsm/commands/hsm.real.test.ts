@@ -74,7 +74,7 @@ describe('hsm tokens', () => {
       ],
     });
     const [{ slot }] = (JSON.parse(listed.stdout) as { broken: [{ slot: string }] }).broken;
-    expect((await run('tokens', more)).stdout).toMatch(new RegExp(`^\\(does not answer\\)\n {2}slot\\s+${slot}`, 'm'));
+    expect((await run('tokens', more)).stdout).toMatch(new RegExp(`^\\(not responding\\)\n {2}slot\\s+${slot}`, 'm'));
     expect((await run('inspect --token seal --pin-file user.pin', more)).status).toBe(0);
     // It may be the one.
     expect(errorCode(await run('inspect --token broken --pin-file user.pin', more))).toBe('hsm-failed');
@@ -216,12 +216,12 @@ describe('hsm init', () => {
       'new.pin',
     ];
     const no = openTerminal(process.execPath, [MAIN, ...line], { cwd: folder, env: env(), columns: 120 });
-    await no.waitFor(/Type fresh to go on/);
+    await no.waitFor(/Type fresh to continue/);
     no.press('enter');
     expect((await no.exit).code).toBe(130);
     expect(await hsm.flags('fresh')).toContain('token initialized');
     const yes = openTerminal(process.execPath, [MAIN, ...line], { cwd: folder, env: env(), columns: 120 });
-    await yes.waitFor(/Type fresh to go on/);
+    await yes.waitFor(/Type fresh to continue/);
     yes.type('fresh');
     yes.press('enter');
     expect((await yes.exit).code).toBe(0);

@@ -59,7 +59,7 @@ function stateOf(plugin: Installed): readonly string[] {
 }
 const HEALTHY = ['ok the running plugin (process N) has all tokens'];
 const WITHOUT_C = [
-  'warning the running plugin (process N) is degraded: what the server has stored was encrypted without hsm-c/seal',
+  "warning the running plugin (process N) is degraded: the server's stored keys were encrypted without hsm-c/seal",
 ];
 
 describe('a server of which an HSM is replaced by another of the same name', () => {

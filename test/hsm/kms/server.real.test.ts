@@ -192,7 +192,7 @@ describe('a server whose seal is 2 of 3 tokens', () => {
       return found.map(toFindingJson).map(({ level, text }) => `${level} ${text.replace(/\d+/, 'N')}`).join() === lines.join();
     });
   const DEGRADED =
-    'warning the running plugin (process N) is degraded: what the server has stored was encrypted without hsm-c/seal';
+    "warning the running plugin (process N) is degraded: the server's stored keys were encrypted without hsm-c/seal";
 
   const AWAY = 'warning the running plugin (process N) gets no response from hsm-c/seal';
 
@@ -260,7 +260,7 @@ describe('a server whose seal is 2 of 3 tokens', () => {
     await hsm.putBack(token(1));
     expect([sealing.status, sealing.stdout]).toEqual([
       5,
-      expect.stringMatching(/FAULT +stored keys: [^]*The server would not start or not unseal/) as unknown,
+      expect.stringMatching(/FAULT +stored keys: [^]*The server would fail to start or to unseal/) as unknown,
     ]);
   });
 

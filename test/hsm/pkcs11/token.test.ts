@@ -16,7 +16,7 @@ describe('the choice of a token', () => {
 
   it('tells what else is there', () => {
     expect(() => chooseToken(there, { label: 'hsm-c' })).toThrow(
-      expect.objectContaining({ hint: 'There are "hsm-a", "hsm-b".' }) as Error,
+      expect.objectContaining({ hint: 'Available tokens: "hsm-a", "hsm-b".' }) as Error,
     );
   });
 });
