@@ -168,7 +168,7 @@ it('an env file cannot send the program to another database', async () => {
   await writeFile(join(shared().folder, 'service.env'), 'PGSERVICE=other\nPGUSER=other\n');
   const { stdout, stderr } = await run(['--db', 'readonly', '--env-file', 'service.env'], 'psql -XAtc "SELECT user"');
   expect(stdout).toMatch(/^v-/);
-  expect(stderr).toMatch(/PGSERVICE of the env file is ignored[^]*PGUSER of the env file is ignored/);
+  expect(stderr).toMatch(/PGSERVICE in the env file is ignored[^]*PGUSER in the env file is ignored/);
 });
 
 describe('a service whose token ends', () => {

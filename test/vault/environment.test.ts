@@ -55,7 +55,7 @@ describe('settingsFor', () => {
   it('names the variable that holds a key in place of its path', () => {
     const key = '-----BEGIN PRIVATE KEY-----\nMIG2\n-----END PRIVATE KEY-----';
     expect(() => settingsFor(ADDR, { VAULT_CLIENT_KEY: key })).toThrow(
-      'VAULT_CLIENT_KEY holds a private key, not the path of a file; it is not shown',
+      'VAULT_CLIENT_KEY contains a private key (not shown), not a file path',
     );
   });
 

@@ -33,6 +33,6 @@ it('names a fault of the document once, and answers in JSON where the environmen
   await writeFile(join(cwd, 'tab.yaml'), 'clusters:\n\tone: {}\n');
   const ended = await quorateHere(['status', '--config', 'tab.yaml'], { cwd, env: { BAO_FORMAT: 'json' } });
   expect([ended.status, errorCode(ended)]).toEqual([1, 'document-invalid']);
-  expect(ended.stderr.match(/a\s+tab\s+has/g)).toHaveLength(1);
+  expect(ended.stderr.match(/tabs\s+are\s+not\s+allowed/g)).toHaveLength(1);
   expect(JSON.parse(ended.stdout)).toMatchObject({ error: { code: 'document-invalid', exit: 1 } });
 });
