@@ -1,8 +1,9 @@
 import { QuorateError } from '../core/errors.ts';
 import type { Run } from './kind.ts';
 import type { ManualStep } from './people.ts';
-import type { RecordLine } from './record/events.ts';
+import { type RecordLine, type EventOf } from './record/events.ts';
 import type { CommonScript } from './script.ts';
+import { defined } from '../core/defined.ts';
 
 /** What a script has people do before a step. */
 type Act = CommonScript['people'][number];
@@ -16,10 +17,10 @@ export function unrecorded(acts: readonly Act[], lines: readonly RecordLine[]): 
 export async function haveDone(
   run: Run,
   say: string,
-  { fields = [], task }: Partial<Omit<ManualStep, 'say'>> = {},
+  { fields = [], task, purpose }: Partial<Omit<ManualStep, 'say'>> & Pick<EventOf<'people'>, 'purpose'> = {},
 ): Promise<Readonly<Record<string, string>>> {
   const written = await run.people.act({ say, fields, task });
-  await run.record({ event: 'people', say, fields: { ...written } });
+  await run.record({ event: 'people', say, fields: { ...written }, ...defined({ purpose }) });
   return written;
 }
 

@@ -68,6 +68,8 @@ export interface Finding extends CheckFinding {
   readonly severity: 'ok' | 'note' | 'error';
   /** The error code to stop with, in place of `preflight-failed`. */
   readonly error?: ErrorCode;
+  /** Set if the fix is that custodians enroll their shares. */
+  readonly needsEnrollment?: true;
 }
 
 /** Converts a finding to the fields that records and the JSON output store. */

@@ -2,13 +2,12 @@ import { isQuorateError, QuorateError } from '../core/errors.ts';
 import type { Reply, Session } from '../vault/peer.ts';
 import type { Run } from './kind.ts';
 import { recordAuditHashes, recordReplyHashes } from './record/audit/hashes.ts';
-import type { RecordLine } from './record/events.ts';
+import { type RecordLine, type EventOf } from './record/events.ts';
 import { payloadOf } from '../vault/responses.ts';
 import { makeOtp } from './root-generation/otp.ts';
 import { rootTokens } from './root-generation/tokens.ts';
 import { requestStart } from './quorum/answers.ts';
 import { cancelCommand } from './quorum/server-operation.ts';
-import type { Purpose } from '../vault/flavour.ts';
 
 /**
  * Proves that a login can start a rotation of the root key (or of the recovery key, under an auto-unseal seal) and the
@@ -53,7 +52,7 @@ export function wayBackProved(events: readonly RecordLine[]): boolean {
 
 interface Start {
   readonly what: string;
-  readonly purpose: Purpose;
+  readonly purpose: EventOf<'capability.testing'>['purpose'];
   readonly path: string;
   readonly body: () => unknown;
 }
@@ -62,7 +61,7 @@ const nonceOf = ({ nonce }: Readonly<Record<string, unknown>>): string => (typeo
 
 async function startAndCancel(run: Run, session: Session, { what, purpose, path, body }: Start): Promise<void> {
   const before = await mustRead(session, path);
-  if (before['started'] === true && interrupted(run, what) && before['progress'] === 0) {
+  if (before['started'] === true && wasTestInterrupted(run.events, { purpose, path }) && before['progress'] === 0) {
     await cancel(session, path, before);
     await run.record({ event: 'note', text: `cancelled ${what}, which this ceremony had started before it was interrupted` });
   } else if (before['started'] === true) {
@@ -70,7 +69,7 @@ async function startAndCancel(run: Run, session: Session, { what, purpose, path,
       hint: `Find out who started it. Resume this ceremony when it has finished, or cancel it: ${cancelCommand(session.peer, path, nonceOf(before))}`,
     });
   }
-  await run.record({ event: 'note', text: trial(what) });
+  await run.record({ event: 'capability.testing', purpose });
   let lost: QuorateError | undefined;
   const started = await requestStart(session, path, body()).catch((error: unknown) => {
     if (!isQuorateError(error)) throw error;
@@ -116,12 +115,13 @@ async function startAndCancel(run: Run, session: Session, { what, purpose, path,
   }
 }
 
-const trial = (what: string): string => `about to start ${what}, for a trial`;
-
-/** Whether this ceremony stopped between a trial's start and its end. */
-function interrupted(run: Run, what: string): boolean {
-  const begun = run.events.findLastIndex((one) => one.event === 'note' && one.text === trial(what));
-  return begun > run.events.findLastIndex((one) => one.event === 'capability.proved' && one.what === what);
+/** Whether the ceremony was interrupted between starting this operation as a test and recording the result. */
+export function wasTestInterrupted(
+  events: readonly RecordLine[],
+  { purpose, path }: Pick<Start, 'purpose' | 'path'>,
+): boolean {
+  const started = events.findLastIndex((one) => one.event === 'capability.testing' && one.purpose === purpose);
+  return started > events.findLastIndex((one) => one.event === 'capability.proved' && one.request.endsWith(` ${path}`));
 }
 
 /** Vault needs the nonce to cancel a rekey from 1.20 on; the other servers ignore it. */

@@ -1,4 +1,5 @@
 import { defined } from './defined.ts';
+import { type ErrorCode } from './errors.ts';
 
 /** `unchecked` is neither a pass nor a failure: the check did not run. A `note` informs and decides nothing. */
 export type Severity = 'ok' | 'note' | 'unchecked' | 'warning' | 'error';
@@ -13,6 +14,8 @@ export interface Finding {
   readonly message: string;
   /** An instruction that fixes the problem. */
   readonly fix?: string;
+  /** The code of the error behind the finding. */
+  readonly error?: ErrorCode;
 }
 
 /** Identifies a check. A string is a code. */

@@ -1,5 +1,4 @@
 import { isAbsolute } from 'node:path';
-import { isQuorateError } from '../core/errors.ts';
 import { fault, type Finding, hasFault, ok, warning } from '../core/finding.ts';
 import {
   environmentOf,
@@ -15,7 +14,7 @@ import {
   withEnvironment,
 } from './server-config.ts';
 import type { Server } from './stanza.ts';
-import { type GivenSetting, readConfiguration, type SealSettings } from './kms/configuration.ts';
+import { type GivenSetting, readConfiguration, type SealSettings, inspectConfiguration, type SettingProblem } from './kms/configuration.ts';
 
 const PIN_CHECK = { code: 'pin', subject: 'PIN' };
 
@@ -36,11 +35,21 @@ type Environment = Readonly<Record<string, string | undefined>>;
  * plugin serves it, of which nothing is known here.
  * @throws QuorateError `document-invalid` with all that is wrong.
  */
-export function settingsOf({ seal, plugin }: SealFound, server: Server, known: Environment): SealSettings {
-  if (seal.type === OWN_PLUGIN) return readConfiguration(seal.settings, environmentOf(plugin, known));
-  if (seal.type === 'pkcs11') return readConfiguration(sharedSettings(seal, server), known, true);
-  return { tokens: [], threshold: 0, encryptMin: 0, timeout: 0 };
+export function settingsOf(found: SealFound, server: Server, known: Environment): SealSettings {
+  const source = findSettingsSource(found, server, known);
+  return source === undefined ? { tokens: [], threshold: 0, encryptMin: 0, timeout: 0 } : readConfiguration(...source);
 }
+
+function findSettingsSource(
+  { seal, plugin }: SealFound,
+  server: Server,
+  known: Environment,
+): Parameters<typeof readConfiguration> | undefined {
+  if (seal.type === OWN_PLUGIN) return [seal.settings, environmentOf(plugin, known)];
+  return seal.type === 'pkcs11' ? [sharedSettings(seal, server), known, true] : undefined;
+}
+
+type SettingFinding = Finding & Pick<SettingProblem, 'missingSetting'>;
 
 const BUILT_IN = new Set([
   ...['shamir', 'static', 'transit', 'awskms', 'azurekeyvault', 'gcpckms', 'ocikms', 'alicloudkms', 'kmip'],
@@ -172,26 +181,22 @@ function pluginFindings(
   return findings;
 }
 
-function settingFindings(found: SealFound, server: Server, known: Environment): Finding[] {
+function settingFindings(found: SealFound, server: Server, known: Environment): SettingFinding[] {
   const { type, place } = found.seal;
   if (type === 'pkcs11') {
     const findings = serverSealFindings(found.seal, server);
     if (findings.length > 0) return findings;
   }
-  try {
-    settingsOf(found, server, known);
-    return [];
-  } catch (error) {
-    if (!isQuorateError(error, 'document-invalid')) throw error;
-    return error.message
-      .replace(/^seal configuration: /, '')
-      .split('; ')
-      .map((text) => fault('seal', `${text} (${place})`));
-  }
+  const source = findSettingsSource(found, server, known);
+  const problems = source === undefined ? [] : inspectConfiguration(...source).problems;
+  return problems.map(({ message, ...rest }) => ({ ...fault('seal', `${message} (${place})`), ...rest }));
 }
 
-function serverSealFindings(seal: SealEntry, server: Server): Finding[] {
+function serverSealFindings(seal: SealEntry, server: Server): SettingFinding[] {
   const { settings, place } = seal;
+  const reportMissing = (missingSetting: string, detail = ''): SettingFinding => ({
+...fault('seal', `${missingSetting} is missing${detail} (${place})`),
+missingSetting });
   const known = server === 'vault' ? [...PKCS11_KEYS, ...SEVERAL_KEYS] : PKCS11_KEYS;
   const unknown = [...settings.keys()].filter((key) => !known.includes(key));
   const { hmacKey, untried } = serverSeal(seal, server);
@@ -202,22 +207,17 @@ function serverSealFindings(seal: SealEntry, server: Server): Finding[] {
     ...unknown.map((key) =>
       fault('seal', `a pkcs11 seal has no setting ${JSON.stringify(key.slice(0, 40))} (${place})`),
     ),
-    ...missing.map((key) => fault('seal', `${key} is missing (${place})`)),
-    ...(named ? [] : [fault('seal', `token_label is missing; set it or slot (${place})`)]),
+    ...missing.map((key) => reportMissing(key)),
+    ...(named ? [] : [reportMissing('token_label', '; set it or slot')]),
     ...(hmacKey === undefined || Object.keys(hmacKey).length > 0
       ? []
-      : [fault('seal', `hmac_key_label is missing: ${untried ?? ''} needs a second key, for an HMAC (${place})`)]),
+      : [reportMissing('hmac_key_label', `: ${untried ?? ''} needs a second key, for an HMAC`)]),
   ];
 }
 
-/** What the variables can give; of several tokens' settings those that all can share. */
-const GIVEN_ELSEWHERE = /^(?:(?:token\d+_)?(lib|key_label)|(token_label|pin|hmac_key_label)(?:_file)?) is missing/;
-
-function orInEnvironment(finding: Finding, seal: SealEntry, server: Server): Finding {
-  const [, shared, own] = GIVEN_ELSEWHERE.exec(finding.message) ?? [];
-  const key = shared ?? own;
-  if (key === undefined) return finding;
-  const name = variableOf(key, seal, server);
+function orInEnvironment({ missingSetting, ...finding }: SettingFinding, seal: SealEntry, server: Server): Finding {
+  if (missingSetting === undefined) return finding;
+  const name = variableOf(missingSetting, seal, server);
   return warning(finding.code, finding.message, `Set it in the stanza, or set ${name} in the server's environment.`);
 }
 

@@ -69,7 +69,7 @@ export async function examineToken(
     const isToCome = own?.generates === true && error.code === 'hsm-key-missing';
     const toCome = isToCome ? ' A new server creates it when it is initialised (generate_key).' : '';
     findings.push(
-      fault(about, `${as}${error.message} [${error.code}]`, `${error.hint ?? ''}${rights}${toCome}` || undefined),
+      { ...fault(about, `${as}${error.message} [${error.code}]`, `${error.hint ?? ''}${rights}${toCome}` || undefined), error: error.code },
     );
   }
   return findings;

@@ -10,6 +10,7 @@ import { isSigning } from '../engines/key-login.ts';
 import type { EncryptionKey } from '../engines/schema.ts';
 import { resourcesOf } from '../resources.ts';
 import { attempt, compare, type ExamineRequest, SHORT } from './request.ts';
+import { type Change, findChanges } from '../../vault/setup/changes.ts';
 
 /**
  * A key of the transit engine: with the login that `quorate exec` gives for it, what it encrypts can be decrypted, and what
@@ -17,14 +18,17 @@ import { attempt, compare, type ExamineRequest, SHORT } from './request.ts';
  */
 export async function examineEncryptionKey(request: ExamineRequest, key: EncryptionKey): Promise<readonly Finding[]> {
   const { session, loaded, signal } = request;
+  const missing: Change[] = [];
   const setup = await attempt('setup', async () => {
     const change = await findEncryptionKey(session, key, signal);
     const abilities = { checksPolicies: false, limitsCertificates: false, limitsLifetimes: true };
     const own = resourcesOf(loaded, abilities).filter(({ path }) => path.endsWith(`/${keyRole(key.mount, key.name)}`));
-    return compare(request, own, [change]);
+    const changes = [change, ...(await findChanges(session, own, signal))];
+    missing.push(...changes.filter(({ state }) => state === 'new'));
+    return compare(request, [], changes);
   });
   // Otherwise a server may make the key that is asked for.
-  if (signal.aborted || setup.some(({ message: text }) => text.endsWith('is not on the server'))) return setup;
+  if (signal.aborted || missing.length > 0) return setup;
   const found: Finding[] = [...setup];
   const token = await logIn(request, key, found);
   found.push(...(await attempt('use', () => tryKey(token?.session ?? session, key))));

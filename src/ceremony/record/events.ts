@@ -103,7 +103,7 @@ const EVENTS = {
   'step.skipped': v.strictObject({ step: line, id: line, title: line, reason: spoken }),
   'step.done': v.strictObject({ step: line, id: line }),
   'request': v.strictObject({ step, peer: line, request: place, expected: facts, actual: facts }),
-  'people': v.strictObject({ step, say: spoken, fields: v.record(line, spoken) }),
+  'people': v.strictObject({ step, say: spoken, fields: v.record(line, spoken), purpose: v.optional(v.literal('snapshot')) }),
   'share.issued': v.strictObject({
     step,
     who: v.optional(line),
@@ -161,6 +161,11 @@ const EVENTS = {
   'operation.not-started': v.strictObject({ step, operation }),
   /** A peer that leads was asked, and holds the operation with this nonce no more. */
   'operation.gone': v.strictObject({ step, peer: line, nonce: line }),
+  /** Written before an operation is started as a test. `capability.proved` follows when it is cancelled. */
+  'capability.testing': v.strictObject({
+    step,
+    purpose: v.picklist(['rotate-root-key', 'rotate-recovery-key', 'generate-root']),
+  }),
   /** A new share, before it is given to the verification with this nonce. */
   'share.offered': v.strictObject({ step, x: coordinate, nonce: line }),
   /** Before the share that may complete the operation: from here on only a plain answer says what is so. */

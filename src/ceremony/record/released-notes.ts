@@ -56,6 +56,14 @@ const NOTES: readonly (readonly [RegExp, (groups: Readonly<Record<string, string
     /^no receipts show that a quorum gave their recovery shares: they are given again$/,
     () => ({ event: 'quorum.unproved' }),
   ],
+  [
+    /^about to start a rotation of the (?<key>root|recovery) key, for a trial$/,
+    ({ key }) => ({ event: 'capability.testing', purpose: key === 'root' ? 'rotate-root-key' : 'rotate-recovery-key' }),
+  ],
+  [
+    /^about to start the generation of a root token, for a trial$/,
+    () => ({ event: 'capability.testing', purpose: 'generate-root' }),
+  ],
   [/^plan: (?<number>\d+) \S+ .* is done$/, ({ number }) => ({ event: 'plan.done', action: Number(number) })],
   [/^custodians have tickets for this ceremony: /, () => ({ event: 'tickets.bound' })],
 ];
@@ -63,6 +71,9 @@ const NOTES: readonly (readonly [RegExp, (groups: Readonly<Record<string, string
 /** The line as this version would have written it. */
 export function typed(line: RecordLine): RecordLine {
   if (line.event === 'error' && line.message === 'cancelled at a prompt') return { ...line, asking: true };
+  if (line.event === 'people' && line.say.startsWith('Take a snapshot of the storage')) {
+    return { ...line, purpose: 'snapshot' };
+  }
   if (line.event !== 'note') return line;
   for (const [pattern, make] of NOTES) {
     const match = pattern.exec(line.text);

@@ -33,6 +33,7 @@ const TITLES: Readonly<Record<EventName, string>> = {
   'lock': 'Ceremony lock',
   'operation.starting': 'Operation about to start',
   'operation.not-started': 'Operation not started: another was in progress',
+  'capability.testing': 'Operation about to start as a test',
   'operation.gone': 'Operation no longer in progress',
   'share.offered': 'Submitting a new share for verification',
   'last-share.sending': 'Submitting the last share, which completes the operation',

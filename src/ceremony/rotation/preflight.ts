@@ -160,13 +160,15 @@ async function audit(session: Session): Promise<Finding[]> {
 
 function rosterFits(run: PreflightRun, purpose: RotationPurpose, status: OperationStatus, shares: number): Finding {
   const { roster } = run;
-  const mend = 'Ask the custodians to enroll (quorate custodian enroll), and set roster in quorate.yaml.';
-  if (roster === undefined) return failed('roster', 'this cluster has no roster of custodians', mend);
+  const enrollmentNeeded = (message: string): Finding => ({
+...failed('roster', message, 'Ask the custodians to enroll (quorate custodian enroll), and set roster in quorate.yaml.'),
+needsEnrollment: true });
+  if (roster === undefined) return enrollmentNeeded('this cluster has no roster of custodians');
   const kind = purpose === 'rotate-recovery-key' ? 'recovery' : 'shamir';
   const server = `${status.required} of ${shares}`;
   const own = `${roster.threshold} of ${shareCount(roster)}`;
   if (roster.seal !== kind) {
-    return failed('roster', `the roster is for a ${roster.seal} seal, which does not match the cluster's seal`, mend);
+    return enrollmentNeeded(`the roster is for a ${roster.seal} seal, which does not match the cluster's seal`);
   }
   if (server !== own) {
     const finding = `the roster has a threshold of ${own} shares, but the servers report ${server}`;
@@ -178,7 +180,7 @@ function rosterFits(run: PreflightRun, purpose: RotationPurpose, status: Operati
   }
   if (roster.shares.length < roster.threshold) {
     const finding = `the roster has only ${roster.shares.length} of the ${roster.threshold} shares that are needed`;
-    return failed('roster', finding, mend);
+    return enrollmentNeeded(finding);
   }
   return passed('roster', `the roster matches the cluster: ${own}, generation ${roster.generation}`);
 }

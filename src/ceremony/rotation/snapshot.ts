@@ -12,7 +12,6 @@ import { downloadSnapshot } from '../snapshot/download.ts';
 
 const NAMES = 1000;
 
-const BY_HAND = 'Take a snapshot of the storage';
 /** ms. What is written after a snapshot is lost when the old shares are brought back from it. */
 const FRESH = 300_000;
 
@@ -57,7 +56,7 @@ export async function freshSnapshot(run: Run, plan: SnapshotPlan): Promise<void>
 
 /** Taken here, or by people where the storage is not Raft. */
 function isSnapshot(event: RecordLine): boolean {
-  return event.event === 'snapshot' || (event.event === 'people' && event.say.startsWith(BY_HAND));
+  return event.event === 'snapshot' || (event.event === 'people' && event.purpose === 'snapshot');
 }
 
 /**
@@ -69,8 +68,8 @@ export async function takeSnapshot(run: Run, plan: SnapshotPlan): Promise<void> 
     const { storageType } = await leadership.peer.sealStatus({ signal: run.signal });
     if (storageType !== '' && storageType !== 'raft') {
       await run.record({ event: 'note', text: `storage is ${storageType}: the snapshot must be taken with that backend's tools` });
-      const say = `${BY_HAND} (${storageType}) now, with its own tools.`;
-      await haveDone(run, say, { fields: ['where it is'] });
+      const say = `Take a snapshot of the storage (${storageType}) now, with its own tools.`;
+      await haveDone(run, say, { fields: ['where it is'], purpose: 'snapshot' });
       return;
     }
     const before = run.events.findLast((event) => event.event === 'snapshot');

@@ -225,7 +225,7 @@ function withoutSeal({ output }: Context, { hasStorage }: ServerConfig, path: st
 }
 
 /** Whether a token may have counted a wrong PIN. */
-const isOfPin = ({ message: text }: Finding): boolean => /\[pin-[a-z-]+\]$/.test(text);
+const isOfPin = ({ error }: Finding): boolean => error?.startsWith('pin-') === true;
 
 function loneToken({ tokens, threshold }: SealSettings): Finding[] {
   if (tokens.length === 1) {

@@ -131,7 +131,24 @@ export function readConfiguration(
   env: Environment,
   disallowEnvironment = false,
 ): SealSettings {
-  const faults: string[] = [];
+  const { settings, problems } = inspectConfiguration(config, env, disallowEnvironment);
+  if (problems.length === 0) return settings;
+  throw new QuorateError('document-invalid', `seal configuration: ${problems.map(({ message }) => message).join('; ')}`);
+}
+
+export interface SettingProblem {
+  readonly message: string;
+  /** The setting that is missing, if an environment variable could supply it. */
+  readonly missingSetting?: string;
+}
+
+/** Reads a stanza as `readConfiguration` does, but returns its problems. The settings are valid only if there are none. */
+export function inspectConfiguration(
+  config: ReadonlyMap<string, string>,
+  env: Environment,
+  disallowEnvironment = false,
+): { readonly settings: SealSettings; readonly problems: readonly SettingProblem[] } {
+  const faults: SettingProblem[] = [];
   const common = new Map<string, string>();
   const numbered = new Map<number, Map<string, string>>();
   for (const [key, value] of config) {
@@ -142,7 +159,7 @@ export function readConfiguration(
     } else if (isTokenKey(key) || (SEAL_KEYS as readonly string[]).includes(key)) {
       common.set(key, value);
     } else {
-      faults.push(`unknown key ${JSON.stringify(key.slice(0, 60))}`);
+      faults.push({ message: `unknown key ${JSON.stringify(key.slice(0, 60))}` });
     }
   }
   const given = disallowEnvironment ? [] : environmentSettings(env);
@@ -157,20 +174,19 @@ export function readConfiguration(
     readWhole(common.get(key), key, { least, most, otherwise }, faults);
   const count = tokens.length;
   if (count > 1 && (common.get('threshold') ?? '') === '')
-    faults.push('threshold is missing: how many of the tokens it takes to decrypt');
+    faults.push({ message: 'threshold is missing: how many of the tokens it takes to decrypt' });
   const threshold = whole('threshold', 1, count, 1);
   const encryptMin = whole('encrypt_min', threshold, count, count);
   const timeout = whole('timeout', 1, 300, DEFAULT_TIMEOUT);
   const names = tokens.map(({ name }) => name);
   for (const name of new Set(names.filter((one, index) => names.indexOf(one) !== index))) {
-    faults.push(`two tokens are called ${JSON.stringify(name)}; identify them by serial instead of token_label`);
+    faults.push({ message: `two tokens are called ${JSON.stringify(name)}; identify them by serial instead of token_label` });
   }
   if (faults.length > 0) {
     const variables = given.map(({ variable }) => variable).join(', ');
-    if (variables !== '') faults.push(`the environment sets ${variables}, which overrides the stanza`);
-    throw new QuorateError('document-invalid', `seal configuration: ${faults.join('; ')}`);
+    if (variables !== '') faults.push({ message: `the environment sets ${variables}, which overrides the stanza` });
   }
-  return { tokens, threshold, encryptMin, timeout };
+  return { settings: { tokens, threshold, encryptMin, timeout }, problems: faults };
 }
 
 /** A setting of a seal that comes from its environment. */
@@ -196,15 +212,15 @@ function isTokenKey(key: string | undefined): key is TokenKey {
 function severalTokens(
   numbered: ReadonlyMap<number, ReadonlyMap<string, string>>,
   common: ReadonlyMap<string, string>,
-  faults: string[],
+  faults: SettingProblem[],
 ): [number, ReadonlyMap<string, string>][] {
   const numbers = [...numbered.keys()].sort((a, b) => a - b);
-  if (numbers.length > MAX_TOKENS) faults.push(`at most ${MAX_TOKENS} tokens`);
+  if (numbers.length > MAX_TOKENS) faults.push({ message: `at most ${MAX_TOKENS} tokens` });
   if (numbers.some((number, index) => number !== index + 1)) {
-    faults.push(`tokens have to be numbered from 1 without gaps, but are ${numbers.join(', ')}`);
+    faults.push({ message: `tokens have to be numbered from 1 without gaps, but are ${numbers.join(', ')}` });
   }
   for (const key of common.keys()) {
-    if (isTokenKey(key) && !COMMON.has(key)) faults.push(`${key} has to be set for each token: token1_${key}`);
+    if (isTokenKey(key) && !COMMON.has(key)) faults.push({ message: `${key} has to be set for each token: token1_${key}` });
   }
   const shared = [...common].filter(([key]) => COMMON.has(key));
   return numbers.map((number) => [number, new Map([...shared, ...(numbered.get(number) ?? [])])]);
@@ -215,27 +231,29 @@ function readToken(
   prefix: string,
   values: ReadonlyMap<string, string>,
   env: Environment,
-  faults: string[],
+  faults: SettingProblem[],
 ): TokenSettings {
   const text = (key: TokenKey): string | undefined => {
     const value = values.get(key) ?? '';
     return value === '' ? undefined : value;
   };
-  const fault = (key: string, what: string): void => {
-    faults.push(`${prefix}${key} ${what}`);
+  const fault = (key: string, what: string, missingSetting?: string): void => {
+    // With several tokens, a variable can supply only the settings that all of them share.
+    const canBeSupplied = missingSetting !== undefined && (prefix === '' || COMMON.has(missingSetting));
+    faults.push({ message: `${prefix}${key} ${what}`, ...(canBeSupplied && { missingSetting }) });
   };
   const lib = text('lib');
-  if (lib === undefined) fault('lib', 'is missing: the path of the PKCS#11 library');
+  if (lib === undefined) fault('lib', 'is missing: the path of the PKCS#11 library', 'lib');
   else if (!isAbsolute(lib)) fault('lib', 'is not an absolute path');
   const [label, serial, slotText] = [text('token_label'), text('serial'), text('slot')];
   const slot = slotText === undefined ? undefined : parseSlot(slotText);
   if (slotText !== undefined && slot === undefined) fault('slot', 'is not a number');
   if (label === undefined && serial === undefined && slotText === undefined) {
-    fault('token_label', 'is missing (or slot, or serial): which token');
+    fault('token_label', 'is missing (or slot, or serial): which token', 'token_label');
   }
   const keyLabel = text('key_label');
   const keyId = text('key_id')?.replace(/^0x/i, '').toLowerCase();
-  if (keyLabel === undefined && keyId === undefined) fault('key_label', 'is missing (or key_id): which key');
+  if (keyLabel === undefined && keyId === undefined) fault('key_label', 'is missing (or key_id): which key', 'key_label');
   if (keyId !== undefined && !/^([0-9a-f]{2})+$/.test(keyId)) fault('key_id', 'is not hexadecimal');
   const mechanismText = text('mechanism');
   const mechanism = mechanismText === undefined ? undefined : mechanismOf(mechanismText);
@@ -269,11 +287,11 @@ function mechanismOf(text: string): Mechanism | undefined {
 function readPinSource(
   text: (key: TokenKey) => string | undefined,
   env: Environment,
-  fault: (key: string, what: string) => void,
+  fault: (key: string, what: string, missingSetting?: string) => void,
 ): PinSource {
   const [pin, file, variable] = [text('pin'), text('pin_file'), text('pin_env')];
   const given = [pin, file, variable].filter((one) => one !== undefined).length;
-  if (given === 0) fault('pin_file', 'is missing (or pin_env, or pin): where the PIN is');
+  if (given === 0) fault('pin_file', 'is missing (or pin_env, or pin): where the PIN is', 'pin');
   if (given > 1) fault('pin_file', 'cannot be combined with pin_env or pin');
   // OpenBao's own seal reads these two forms of `pin`.
   const path = file ?? (pin?.startsWith('file://') === true ? pin.slice('file://'.length) : undefined);
@@ -302,11 +320,11 @@ function readWhole(
   text: string | undefined,
   key: string,
   { least, most, otherwise }: { readonly least: number; readonly most: number; readonly otherwise: number },
-  faults: string[],
+  faults: SettingProblem[],
 ): number {
   if (text === undefined || text === '') return otherwise;
   const value = Number(text);
   if (Number.isSafeInteger(value) && value >= least && value <= most) return value;
-  faults.push(`${key} is not a whole number from ${least} to ${most}`);
+  faults.push({ message: `${key} is not a whole number from ${least} to ${most}` });
   return otherwise;
 }

@@ -188,6 +188,7 @@ export const everything = (outputs: Record<string, string> = {}): readonly Recor
     { event: 'lock', step: '3', state: 'taken' },
     { event: 'operation.starting', step: '3', operation: 'rotation' },
     { event: 'operation.not-started', step: '3', operation: 'drill' },
+    { event: 'capability.testing', step: '3', purpose: 'generate-root' },
     { event: 'operation.gone', step: '3', peer: 'vault-1', nonce: '3b8d4c' },
     { event: 'share.offered', step: '3', x: '3f', nonce: '3b8d4c' },
     { event: 'last-share.sending', step: '3', operation: 'rotation' },

@@ -53,13 +53,13 @@ export function outcomeLines(outcome: Outcome, seal: SealStatus, paint: Paint): 
     `${paint.strong(cluster)}: ${counted(peers.length, 'peer', 'peers')}; ${holders}.`,
     summary,
     ...(left.length === 0 ? [] : ['', 'Before the first drill']),
-    ...left.flatMap((one) => leftLines(one, stanza, next)),
+    ...left.flatMap((one) => leftLines(one, { stanza, next }, seal)),
     ...(left.length > 0 && applied ? ['', ...wrapLines(again, 80, '')] : []),
     ...(left.length === 0 && applied ? ['', 'Next, run a drill, which changes nothing:', `  ${drill}`] : []),
   ];
 }
 
-function leftLines({ code, message: finding, fix: mend }: Finding, stanza: readonly string[], next: readonly string[]): string[] {
+function leftLines({ code, message: finding, fix: mend, needsEnrollment }: Finding, { stanza, next }: Pick<Outcome, 'stanza' | 'next'>, seal: SealStatus): string[] {
   const head = hangingLines(`  ${code.padEnd(10)}`, `${finding}.`);
   const indent = ' '.repeat(12);
   if (code === 'audit' && stanza.length > 0) {
@@ -68,9 +68,9 @@ function leftLines({ code, message: finding, fix: mend }: Finding, stanza: reado
     return [...head, ...wrapLines(how, 80, indent), ...stanza.map((line) => `${indent}  ${line}`)];
   }
   // A roster that contradicts the servers is not mended by more claims.
-  if (code === 'roster' && next.length > 1 && mend?.includes('custodian enroll') === true) {
+  if (needsEnrollment === true && next.length > 1) {
     const [custodian = '', administrator = ''] = next;
-    const share = administrator.includes(' --recovery ') ? 'recovery share' : 'share';
+    const share = seal.type === 'shamir' ? 'share' : 'recovery share';
     return [
       ...head,
       ...wrapLines(`Each custodian runs this once on their own machine, and enters their ${share} at a hidden prompt:`, 80, indent),
