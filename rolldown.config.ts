@@ -30,11 +30,11 @@ const { version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
 
 /**
  * What packages require and quorate never reaches; leaving it out halves the start. VaultClient gives node-vault its own
- * transport (for axios and https), logging, validator, templates and endpoints; no verb of ours is another program, as
+ * transport (for axios and https), logging, validator and templates; no verb of ours is another program, as
  * commander's may be; pg's other ways to its server are not for this one, and MongoDB's driver logs in by password alone.
  */
 const DEAD_WEIGHT: Readonly<Record<string, readonly string[]>> = {
-  'node-vault': ['axios', 'https', 'debug', 'tv4', 'mustache', './commands.js'],
+  'node-vault': ['axios', 'https', 'debug', 'tv4', 'mustache'],
   'commander': ['node:child_process'],
   'pg': ['pg-native', 'pg-cloudflare'],
   'mongodb': [

@@ -4,6 +4,7 @@ import { defined } from '../core/defined.ts';
 import { isUnanswered, QuorateError } from '../core/errors.ts';
 import { Secret } from '../core/secret.ts';
 import { loadX509, pemLines, privateKeyPem } from '../core/x509.ts';
+import { apiCall, deletePath, listPath } from '../vault/api/commands.ts';
 import type { ClusterSession } from '../vault/peer.ts';
 import { refusal } from '../vault/refusal.ts';
 import { type Members, payloadOf } from '../vault/responses.ts';
@@ -42,7 +43,7 @@ interface Place {
  * @throws QuorateError `denied`, `server-error`.
  */
 export async function openCertificates(session: ClusterSession, at: RoleAt): Promise<RoleKeys | undefined> {
-  const reply = await session.request('GET', `auth/${at.mount}/certs/${at.role}`);
+  const reply = await session.request(...apiCall('readCertRole', { mount_point: at.mount, role_name: at.role }));
   if (reply.status !== 200) return undefined;
   const live = payloadOf(reply);
   const [engine, signing, mark] = ['allowed_organizational_units', 'token_policies', 'allowed_uri_sans'].map(
@@ -141,7 +142,7 @@ const decimal = (serial: string): string => BigInt(`0x${plain(serial)}`).toStrin
 
 /** The serial numbers that the login refuses, with the names of their lists. */
 async function revokedAt({ session, at, signing }: Place): Promise<ReadonlyMap<string, string>> {
-  const names = await session.list(`auth/${at.mount}/crls`);
+  const names = await session.list(listPath('listCertCrls', { mount_point: at.mount }));
   const own = names.filter((name) => name.startsWith(`${signing}-`));
   return new Map(own.map((name) => [name.slice(signing.length + 1).replace(/-.*/, ''), name]));
 }
@@ -233,7 +234,8 @@ async function end(place: Place, accessor: string): Promise<boolean> {
   for (const told of telling) if (told.status === 'rejected') throw told.reason;
   for (const old of (await revokedAt(place)).values()) {
     const expired = Number(old.replace(/.*-/, '')) * 1000;
-    if (expired < Date.now() - DAY) await session.delete(`auth/${at.mount}/crls/${old}`, options);
+    const oldPath = deletePath('deleteCertCrl', { mount_point: at.mount, name: old });
+    if (expired < Date.now() - DAY) await session.delete(oldPath, options);
   }
   return true;
 }

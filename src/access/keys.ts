@@ -4,6 +4,7 @@ import { atOnce } from '../core/at-once.ts';
 import { defined } from '../core/defined.ts';
 import { isQuorateError, isUnanswered, QuorateError } from '../core/errors.ts';
 import { Secret } from '../core/secret.ts';
+import { apiCall, listPath } from '../vault/api/commands.ts';
 import type { ClusterSession, Reply } from '../vault/peer.ts';
 import { refusal } from '../vault/refusal.ts';
 import { type Members, partOf, payloadOf } from '../vault/responses.ts';
@@ -54,7 +55,10 @@ export interface IssuedKey extends AccessKey {
 
 type Call = Pick<ClusterSession, 'request'>;
 
-const pathOf = ({ mount, role }: RoleAt): string => `auth/${mount}/role/${role}`;
+const toPathParameters = ({ mount, role }: RoleAt): Record<'mount_point' | 'role_name', string> => ({
+  mount_point: mount,
+  role_name: role,
+});
 const HINT = 'Check that the role exists and that your token may issue its keys; quorate access setup creates the role and the policy.';
 
 const refused = (path: string, reply: Reply): QuorateError => refusal('the server', `POST ${path}`, reply, HINT);
@@ -71,8 +75,9 @@ export interface Role {
 
 /** @throws QuorateError `denied`, `server-error`. */
 export async function readRole(session: Call, at: RoleAt): Promise<Role> {
-  const path = pathOf(at);
-  const [role, id] = [await session.request('GET', path), await session.request('GET', `${path}/role-id`)];
+  const [method, path] = apiCall('getApproleRole', toPathParameters(at));
+  const role = await session.request(method, path);
+  const id = await session.request(...apiCall('getApproleRoleId', toPathParameters(at)));
   for (const reply of [role, id]) if (reply.status !== 200) throw refusal('the server', `GET ${path}`, reply, HINT);
   const { secret_id_ttl: keyTtl, token_max_ttl: loginTtl, secret_id_bound_cidrs: networks } = payloadOf(role);
   return {
@@ -85,15 +90,15 @@ export async function readRole(session: Call, at: RoleAt): Promise<Role> {
 
 /** All keys of a role, oldest first. @throws QuorateError `denied`, `server-error`. */
 export async function listKeys(session: ClusterSession, at: RoleAt): Promise<readonly AccessKey[]> {
-  const accessors = await session.list(`${pathOf(at)}/secret-id`);
+  const accessors = await session.list(listPath('approleSecretAccessors', toPathParameters(at)));
   const keys = await atOnce(accessors, 8, (accessor) => findKey(session, at, accessor));
   return keys.filter((key) => key !== undefined).sort((one, other) => one.created - other.created);
 }
 
 /** Undefined for one that has ended. @throws QuorateError `denied`, `server-error`. */
 export async function findKey(session: Call, at: RoleAt, accessor: string): Promise<AccessKey | undefined> {
-  const path = `${pathOf(at)}/secret-id-accessor/lookup`;
-  const reply = await session.request('POST', path, { secret_id_accessor: accessor }, { repeatable: true });
+  const [method, path] = apiCall('approleSecretAccessorLookup', toPathParameters(at));
+  const reply = await session.request(method, path, { secret_id_accessor: accessor }, { repeatable: true });
   // A role that is gone answers 404 too, but not with this.
   if (reply.status === 404 && String(payloadOf(reply)['error']).includes('failed to find accessor')) return undefined;
   if (reply.status !== 200) throw refused(path, reply);
@@ -101,8 +106,8 @@ export async function findKey(session: Call, at: RoleAt, accessor: string): Prom
 }
 
 export async function findSecret(session: Call, at: RoleAt, secret: Secret): Promise<AccessKey | undefined> {
-  const path = `${pathOf(at)}/secret-id/lookup`;
-  const reply = await session.request('POST', path, { secret_id: secret }, { repeatable: true });
+  const [method, path] = apiCall('approleSecretLookup', toPathParameters(at));
+  const reply = await session.request(method, path, { secret_id: secret }, { repeatable: true });
   if (reply.status === 204) return undefined;
   if (reply.status !== 200) throw refused(path, reply);
   return readKey(payloadOf(reply));
@@ -176,7 +181,8 @@ export async function issueKey(
   { wrap, claim }: IssueOptions = {},
 ): Promise<IssuedKey> {
   // The server chooses what it wraps, and nobody else sees it.
-  const path = `${pathOf(at)}/${wrap === undefined ? 'custom-secret-id' : 'secret-id'}`;
+  const command = wrap === undefined ? 'createApproleCustomSecret' : 'getApproleRoleSecret';
+  const [method, path] = apiCall(command, toPathParameters(at));
   const ids = new Set<string>();
   let failure: QuorateError | undefined;
   for (let tries = 1; tries <= TRIES; tries += 1) {
@@ -185,7 +191,7 @@ export async function issueKey(
     const chosen = wrap === undefined ? Secret.fromText(randomBytes(32).toString('base64url')) : undefined;
     try {
       const body = { ...bodyOf(request, id, claim), ...defined({ secret_id: chosen }) };
-      const reply = await session.request('POST', path, body, defined({ wrapTtl: wrap }));
+      const reply = await session.request(method, path, body, defined({ wrapTtl: wrap }));
       if (reply.status === 200) {
         const { accessor, secret } = madeOf(path, reply, wrap !== undefined);
         const key = await findKey(session, at, accessor);
@@ -250,8 +256,8 @@ export async function endKeys(
  */
 export async function endKey(session: Call, at: RoleAt, accessor: string): Promise<boolean> {
   if ((await findKey(session, at, accessor)) === undefined) return false;
-  const path = `${pathOf(at)}/secret-id-accessor/destroy`;
-  const reply = await session.request('POST', path, { secret_id_accessor: accessor }, { repeatable: true });
+  const [method, path] = apiCall('approleSecretAccessorDestroy', toPathParameters(at));
+  const reply = await session.request(method, path, { secret_id_accessor: accessor }, { repeatable: true });
   if ((await findKey(session, at, accessor)) === undefined) return true;
   if (reply.status >= 300) throw refused(path, reply);
   throw new QuorateError('lease-unrevoked', `key ${accessor} was revoked but still exists on the server`, {
@@ -297,11 +303,11 @@ export async function waitForPeers(
   { accessor }: AccessKey,
   signal: AbortSignal,
 ): Promise<readonly string[]> {
-  const path = `${pathOf(at)}/secret-id-accessor/lookup`;
+  const [method, path] = apiCall('approleSecretAccessorLookup', toPathParameters(at));
   const end = Date.now() + FOLLOWING;
   for (;;) {
     const options = { repeatable: true, timeout: FOLLOWING / 5, signal };
-    const asked = await session.atOthers('POST', path, { secret_id_accessor: accessor }, options);
+    const asked = await session.atOthers(method, path, { secret_id_accessor: accessor }, options);
     const late = asked.filter(({ reply }) => reply !== undefined && reply.status !== 200 && reply.status !== 503);
     if (late.length === 0 || signal.aborted || Date.now() > end) return late.map(({ peer }) => peer.name);
     await pause(BETWEEN);

@@ -1,4 +1,5 @@
 import { isQuorateError } from '../core/errors.ts';
+import { listPath } from '../vault/api/commands.ts';
 import type { ClusterSession } from '../vault/peer.ts';
 import { serverCli } from '../vault/server-cli.ts';
 import { openCertificates } from './certificate-keys.ts';
@@ -34,10 +35,10 @@ export async function openAllKeys(
 ): Promise<readonly RoleKeys[]> {
   const found: RoleKeys[] = [];
   const [approle, cert] = [mount ?? 'approle', mount ?? 'cert'];
-  for (const role of await session.list(`auth/${approle}/role`)) {
+  for (const role of await session.list(listPath('approleRoles', { mount_point: approle }))) {
     found.push(await openSecretIds(session, { mount: approle, role }));
   }
-  const certificates = session.list(`auth/${cert}/certs`).catch((error: unknown) => {
+  const certificates = session.list(listPath('listCertRoles', { mount_point: cert })).catch((error: unknown) => {
     if (!isQuorateError(error, 'denied')) throw error;
     warn(`skipped client certificate keys: ${error.message}`);
     return [];

@@ -1,4 +1,5 @@
 import { QuorateError } from '../core/errors.ts';
+import { listPath } from '../vault/api/commands.ts';
 import type { Session } from '../vault/peer.ts';
 import type { Members } from '../vault/responses.ts';
 import type { Change } from '../vault/setup/changes.ts';
@@ -74,13 +75,13 @@ export async function findLeftovers(
       .map((name) => ({ path: `${folder}/${name}`, lines: [] }));
   const keeper = keeperPolicy(setup);
   const isKept = keyedRoles(setup).length > 0;
-  const policies = await session.list('sys/policies/acl', { signal });
+  const policies = await session.list(listPath('listAclPolicies'), { signal });
   return [
     ...logins,
     ...(await engineRolesLeft(session, setup, signal)),
     ...(await keyLoginsLeft(session, setup, policies, signal)),
-    ...(await gone('sys/quotas/rate-limit', limited)),
-    ...(await gone('sys/policies/acl', known)),
+    ...(await gone(listPath('listRateLimitQuotas'), limited)),
+    ...(await gone(listPath('listAclPolicies'), known)),
     ...(!isKept && policies.includes(keeper) ? [{ path: `sys/policies/acl/${keeper}`, lines: [] }] : []),
   ];
 }

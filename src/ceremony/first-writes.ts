@@ -1,6 +1,7 @@
 import * as v from 'valibot';
 import { sameField } from '../core/documents/difference.ts';
 import { isQuorateError, QuorateError } from '../core/errors.ts';
+import { readPath } from '../vault/api/commands.ts';
 import type { Session } from '../vault/peer.ts';
 import type { Run } from './kind.ts';
 import { looksSecret } from '../core/secret-shapes.ts';
@@ -105,6 +106,6 @@ export function flatten(found: Readonly<Record<string, unknown>>): Readonly<Reco
 export async function readBack(session: Session, path: string): Promise<unknown> {
   const device = /^sys\/audit\/(.+)$/.exec(path)?.[1];
   if (device === undefined) return session.read(path);
-  const list = await session.read('sys/audit');
+  const list = await session.read(readPath('audits'));
   return isRecord(list) ? list[`${device}/`] : undefined;
 }

@@ -1,4 +1,5 @@
 import { QuorateError } from '../core/errors.ts';
+import { apiCall } from '../vault/api/commands.ts';
 import type { PolicyRule } from '../vault/setup/resource.ts';
 import type { Session } from '../vault/peer.ts';
 import { payloadOf } from '../vault/responses.ts';
@@ -14,7 +15,7 @@ export async function missingRules(
   { reading, signal }: { readonly reading: boolean; readonly signal: AbortSignal },
 ): Promise<readonly PolicyRule[]> {
   const body = { paths: rules.map(([path]) => path) };
-  const reply = await session.request('POST', 'sys/capabilities-self', body, { signal });
+  const reply = await session.request(...apiCall('capabilitiesSelf'), body, { signal });
   if (reply.status !== 200) {
     throw new QuorateError('denied', `cannot read the token's capabilities from ${session.peer.name}`, {
       hint: 'If the token has expired, log in again. Its policies must allow update on sys/capabilities-self, as the default policy does.',

@@ -1,4 +1,5 @@
 import { isQuorateError, QuorateError } from '../core/errors.ts';
+import { apiCall, readPath } from '../vault/api/commands.ts';
 import type { Reply, Session } from '../vault/peer.ts';
 import type { Run } from './kind.ts';
 import { recordAuditHashes, recordReplyHashes } from './record/audit/hashes.ts';
@@ -21,11 +22,11 @@ export async function proveWayBack(run: Run, session: Session, recoverySeal: boo
   await startAndCancel(run, session, {
     what: recoverySeal ? 'a rotation of the recovery key' : 'a rotation of the root key',
     purpose,
-    path: `${await session.peer.endpoint(purpose)}/init`,
+    path: readPath('readRotationStatus', { operation: await session.peer.endpoint(purpose) }),
     // Verification is asked for, so that even a rotation that ran to its end would change nothing.
     body: () => ({ secret_shares: 1, secret_threshold: 1, require_verification: true }),
   });
-  const attempt = `${await session.peer.endpoint('generate-root')}/attempt`;
+  const attempt = readPath('readRootAttempt', { operation: await session.peer.endpoint('generate-root') });
   const before = await mustRead(session, attempt);
   const length = Number(before['otp_length']);
   const otp = makeOtp(Number.isInteger(length) && length > 0 ? length : 26);
@@ -146,12 +147,12 @@ async function mustRead(session: Session, path: string): Promise<Readonly<Record
 export async function revokeAndProve(run: Run, session: Session, accessor: string): Promise<void> {
   let lost: QuorateError | undefined;
   try {
-    await session.request('POST', 'auth/token/revoke-self', {}, { signal: run.signal });
+    await session.request(...apiCall('tokenRevokeSelf'), {}, { signal: run.signal });
   } catch (error) {
     if (!isQuorateError(error)) throw error;
     lost = error;
   }
-  const look = await session.request('GET', 'auth/token/lookup-self');
+  const look = await session.request(...apiCall('tokenLookupSelf'));
   if (look.status !== 403) {
     throw new QuorateError('server-error', `the root token may still be valid (lookup-self returned ${look.status})`, {
       hint: 'Resume the ceremony: it revokes the token and verifies that again.',

@@ -1,5 +1,6 @@
 import { isQuorateError, QuorateError } from '../core/errors.ts';
 import { Secret } from '../core/secret.ts';
+import { apiCall, endpointPath } from '../vault/api/commands.ts';
 import type { CallOptions, Reply } from '../vault/peer.ts';
 import { isUnknownToken, refusal } from '../vault/refusal.ts';
 import { partOf, payloadOf } from '../vault/responses.ts';
@@ -65,11 +66,12 @@ async function requestChild(
   { tokenRole, ttlMs }: ChildRequest,
   options: CallOptions,
 ): Promise<LeaseToken | NoChild> {
-  const path = tokenRole === undefined ? 'auth/token/create' : `auth/token/create/${tokenRole}`;
+  const [method, path] =
+    tokenRole === undefined ? apiCall('tokenCreate') : apiCall('tokenCreateRole', { role_name: tokenRole });
   // Without a role the child inherits the parent's policies, including `default`, by which it renews itself.
   const policies = tokenRole === undefined ? {} : { no_default_policy: true, policies: [tokenRole] };
   const body = { ttl: `${Math.ceil(ttlMs / 1000)}s`, renewable: true, display_name: 'quorate-db', ...policies };
-  const reply = await parent.request('POST', path, body, { ...options, repeatable: true });
+  const reply = await parent.request(method, path, body, { ...options, repeatable: true });
   if (isForbidden(reply)) return 'forbidden';
   if (reply.status !== 200) throw refusal('the server', `POST ${path}`, reply);
   const { client_token: text, lease_duration: seconds = 0, accessor } = partOf(reply, 'auth');
@@ -84,7 +86,7 @@ async function requestChild(
   await child.close();
   // The token is wiped and owns nothing, so it may just expire if the policy or an edge does not allow this.
   await parent
-    .request('POST', 'auth/token/revoke-accessor', { accessor }, { ...options, repeatable: true })
+    .request(...apiCall('tokenRevokeAccessor'), { accessor }, { ...options, repeatable: true })
     .catch((error: unknown) => {
       if (!isQuorateError(error, 'edge-refused')) throw error;
     });
@@ -173,16 +175,16 @@ export async function selectLeaseToken(request: SelectRequest, options: CallOpti
   const { may, uses, isBatch, isRoot, finalExpiry } = await inspectToken(login.session, options);
   // A renewal would be refused, or would consume one of the token's uses.
   if (finalExpiry !== undefined) login.renewer.stop(finalExpiry);
-  let renewalObstacle = may('sys/leases/renew') ? undefined : 'the token may not renew leases (sys/leases/renew)';
+  let renewalObstacle = may('renewLease') ? undefined : 'the token may not renew leases (sys/leases/renew)';
   if (uses > 0) renewalObstacle = 'the token has a limited number of uses (token_num_uses)';
 
-  if (child === 'forbidden' && uses === 0 && !isBatch && !isRoot && may('auth/token/create')) {
-    const renewable = may('auth/token/renew-self');
+  if (child === 'forbidden' && uses === 0 && !isBatch && !isRoot && may('tokenCreate')) {
+    const renewable = may('tokenRenewSelf');
     const plain = { tokenRole: undefined, ttlMs: renewable ? ttlMs : MAX_TOKEN_TTL_MS };
     child = await requestChild(login.session, plain, options);
     if (typeof child !== 'string') return { ...child, renewable, renewalObstacle };
   }
-  if (may('sys/leases/revoke')) {
+  if (may('revokeLease')) {
     if (uses > 0 && uses < MIN_TOKEN_USES) throw tooFewUses(uses);
     return { ...loginAsLeaseToken(login.session), renewalObstacle };
   }
@@ -208,8 +210,11 @@ export const loginAsLeaseToken = (session: TokenSession): LeaseToken => ({
   close: () => Promise.resolve(),
 });
 
+const CHECKED_ENDPOINTS = ['tokenCreate', 'tokenRenewSelf', 'renewLease', 'revokeLease'] as const;
+type CheckedEndpoint = (typeof CHECKED_ENDPOINTS)[number];
+
 interface TokenAbilities {
-  readonly may: (path: string) => boolean;
+  readonly may: (name: CheckedEndpoint) => boolean;
   /** The remaining uses; 0 means no limit. */
   readonly uses: number;
   readonly isBatch: boolean;
@@ -219,19 +224,19 @@ interface TokenAbilities {
 }
 
 async function inspectToken(session: TokenSession, options: CallOptions): Promise<TokenAbilities> {
-  const paths = ['auth/token/create', 'auth/token/renew-self', 'sys/leases/renew', 'sys/leases/revoke'];
+  const paths = CHECKED_ENDPOINTS.map((name) => endpointPath(name));
   const [token, reply] = await Promise.all([
     lookUpSelf(session, options),
-    session.request('POST', 'sys/capabilities-self', { paths }, { ...options, repeatable: true }),
+    session.request(...apiCall('capabilitiesSelf'), { paths }, { ...options, repeatable: true }),
   ]);
-  const may = (path: string): boolean => {
-    const capabilities = payloadOf(reply)[path];
+  const may = (name: CheckedEndpoint): boolean => {
+    const capabilities = payloadOf(reply)[endpointPath(name)];
     // A token that may not ask probably lacks the default policy, which allows renew-self.
-    if (reply.status !== 200 || !Array.isArray(capabilities)) return path !== 'auth/token/renew-self';
+    if (reply.status !== 200 || !Array.isArray(capabilities)) return name !== 'tokenRenewSelf';
     return ['update', 'create', 'root'].some((capability) => capabilities.includes(capability));
   };
   const [seconds, uses] = [Number(token['ttl'] ?? 0), Number(token['num_uses'] ?? 0)];
-  const isFinal = seconds > 0 && (token['renewable'] !== true || uses > 0 || !may('auth/token/renew-self'));
+  const isFinal = seconds > 0 && (token['renewable'] !== true || uses > 0 || !may('tokenRenewSelf'));
   return {
     may,
     uses,

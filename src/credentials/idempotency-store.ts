@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto';
 import { QuorateError } from '../core/errors.ts';
 import { Secret } from '../core/secret.ts';
+import { apiCall } from '../vault/api/commands.ts';
 import { refusal } from '../vault/refusal.ts';
 import { type Members, payloadOf } from '../vault/responses.ts';
 import { plain, type PolicyRule, type Resource } from '../vault/setup/resource.ts';
@@ -65,8 +66,8 @@ export class IdempotencyStore {
    * @throws QuorateError `usage` for a login without an identity (a token that nobody logged in for).
    */
   static async open(caller: Asker, of: readonly string[], hint = HINT): Promise<IdempotencyStore> {
-    const path = 'auth/token/lookup-self';
-    const reply = await caller.request('GET', path);
+    const [method, path] = apiCall('tokenLookupSelf');
+    const reply = await caller.request(method, path);
     if (reply.status !== 200) throw refusal('the server', `GET ${path}`, reply);
     const entity = payloadOf(reply)['entity_id'];
     if (typeof entity !== 'string' || entity === '') {

@@ -1,4 +1,5 @@
 import { isQuorateError, isUnanswered, QuorateError } from '../core/errors.ts';
+import { apiCall, endpointPath } from '../vault/api/commands.ts';
 import { isRecord } from '../vault/fields.ts';
 import type { CallOptions, Reply } from '../vault/peer.ts';
 import { refusal } from '../vault/refusal.ts';
@@ -91,7 +92,7 @@ export async function renewLease(
 ): Promise<{ readonly lease: Lease; readonly capped: boolean }> {
   const sentAt = Date.now();
   const body = { lease_id: id, increment };
-  const reply = await session.request('POST', 'sys/leases/renew', body, { ...options, repeatable: true });
+  const reply = await session.request(...apiCall('renewLease'), body, { ...options, repeatable: true });
   if (isUnknownLease(reply)) throw unknownLease(id);
   if (reply.status === 400 && reply.errors.some((line) => /not renewable/i.test(line))) {
     throw new QuorateError('lease-limit', `the lease ${id} cannot be renewed`, { hint: 'Request a new credential.' });
@@ -104,7 +105,7 @@ export async function renewLease(
 
 /** Returns undefined if the server has no such lease. @throws QuorateError `denied`, `sealed`, `server-error`. */
 export async function lookUpLease(session: Asker, id: string, options?: CallOptions): Promise<LeaseState | undefined> {
-  const reply = await session.request('POST', 'sys/leases/lookup', { lease_id: id }, { ...options, repeatable: true });
+  const reply = await session.request(...apiCall('lookUpLease'), { lease_id: id }, { ...options, repeatable: true });
   if (isUnknownLease(reply)) return undefined;
   if (reply.status !== 200) throw leaseRefusal('lookup', reply);
   const data = payloadOf(reply);
@@ -118,7 +119,8 @@ export async function lookUpLease(session: Asker, id: string, options?: CallOpti
 }
 
 export function leaseRefusal(operation: 'renew' | 'lookup' | 'revoke', reply: Reply): QuorateError {
-  const path = `sys/leases/${operation}`;
+  const names = { renew: 'renewLease', lookup: 'lookUpLease', revoke: 'revokeLease' } as const;
+  const path = endpointPath(names[operation]);
   const hint = reply.status === 403 ? `The token needs: path "${path}" { capabilities = ["update"] }` : undefined;
   return refusal('the server', `POST ${path}`, reply, hint);
 }

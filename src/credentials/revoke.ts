@@ -1,5 +1,6 @@
 import { isQuorateError, QuorateError, rethrowBug } from '../core/errors.ts';
 import { retry } from '../core/retry.ts';
+import { apiCall } from '../vault/api/commands.ts';
 import type { CallOptions } from '../vault/peer.ts';
 import type { Asker } from '../vault/versioned.ts';
 import type { Revocation } from './credential.ts';
@@ -126,13 +127,13 @@ export async function revokeLease(
   if (error.code === 'server-error') {
     // The server then retries by itself for some minutes, and lists the lease as overdue.
     const options = { timeout: QUEUE_TIMEOUT_MS, repeatable: true };
-    await permitted?.request('POST', 'sys/leases/revoke', { lease_id: id, sync: false }, options).catch(rethrowBug);
+    await permitted?.request(...apiCall('revokeLease'), { lease_id: id, sync: false }, options).catch(rethrowBug);
   }
   return { why: error.code === 'denied' ? 'denied' : refusals > 0 ? 'refused' : 'late', error };
 }
 
 async function revokeLeaseOnce(session: Asker, id: string, options: CallOptions): Promise<void> {
-  const reply = await session.request('POST', 'sys/leases/revoke', { lease_id: id, sync: true }, options);
+  const reply = await session.request(...apiCall('revokeLease'), { lease_id: id, sync: true }, options);
   // The look-up decides, whatever the reply was.
   if ((await lookUpLease(session, id, options)) === undefined) return;
   if (reply.status >= 400) throw leaseRefusal('revoke', reply);

@@ -3,6 +3,7 @@ import { QuorateError } from '../core/errors.ts';
 import { Secret } from '../core/secret.ts';
 import { type ExplainRenewal, type Lease, type LeaseState, lookUpLease, requestLease } from '../credentials/lease.ts';
 import { type Revoked, revokeLease, type RevokeLimits, type Unrevoked } from '../credentials/revoke.ts';
+import { apiCall } from '../vault/api/commands.ts';
 import type { CallOptions, Reply } from '../vault/peer.ts';
 import { keysIn, payloadOf } from '../vault/responses.ts';
 import { isGatewayError } from '../vault/transient.ts';
@@ -115,7 +116,7 @@ export async function listLeases(
   roles: readonly string[],
   options: CallOptions,
 ): Promise<readonly ListedLease[]> {
-  const base = `sys/leases/lookup/${mount}/creds`;
+  const base = `${mount}/creds`;
   const wanted = roles.length > 0 ? roles : (await keysOf(caller, base, options)).map((key) => key.replace(/\/$/, ''));
   const found: ListedLease[] = [];
   for (const role of wanted) {
@@ -126,8 +127,9 @@ export async function listLeases(
   return found.sort((a, b) => Number(b.stuck) - Number(a.stuck) || a.ttl - b.ttl);
 }
 
-async function keysOf(caller: Caller, path: string, options: CallOptions): Promise<readonly string[]> {
-  const reply = await caller.request('LIST', path, undefined, options);
+async function keysOf(caller: Caller, prefix: string, options: CallOptions): Promise<readonly string[]> {
+  const [method, path] = apiCall('listLeases', { prefix });
+  const reply = await caller.request(method, path, undefined, options);
   if (reply.status === 404) return [];
   if (reply.status !== 200) {
     throw refusal(`LIST ${path}`, reply, 'Listing leases needs the operator policy that quorate db setup creates.');

@@ -1,4 +1,5 @@
 import { QuorateError } from '../core/errors.ts';
+import { apiCall, type ApiCall } from '../vault/api/commands.ts';
 import { isUnknownToken } from '../vault/refusal.ts';
 import type { CallOptions, Reply } from '../vault/peer.ts';
 import type { Caller } from './caller.ts';
@@ -21,9 +22,9 @@ export async function whyUnissued(
   const isDenied = reply.status === 403 && !isUnknownToken(reply);
   const isUnknown = reply.status === 404 || reply.errors.some((line) => /unknown role/i.test(line));
   if (!isDenied && !isUnknown) return undefined;
-  const ask = (path: string): Promise<Reply | undefined> =>
-    caller.request('GET', path, undefined, options).catch(() => undefined);
-  const { type } = payloadOf(await ask(`sys/internal/ui/mounts/${mount}`));
+  const ask = (call: ApiCall): Promise<Reply | undefined> =>
+    caller.request(...call, undefined, options).catch(() => undefined);
+  const { type } = payloadOf(await ask(apiCall('readMountOfPath', { path: mount })));
   if (typeof type === 'string' && type !== 'database') {
     return new QuorateError('server-error', `the secrets engine at ${mount} is of type ${type}, not database`, {
       hint: "Pass the database secrets engine's mount path with --mount.",
@@ -38,7 +39,7 @@ export async function whyUnissued(
 
 /** Those of the login, as far as it may see them. */
 async function policiesOf(caller: Caller, options: CallOptions): Promise<readonly string[]> {
-  const self = await caller.request('GET', 'auth/token/lookup-self', undefined, options).catch(() => undefined);
+  const self = await caller.request(...apiCall('tokenLookupSelf'), undefined, options).catch(() => undefined);
   const data = payloadOf(self);
   return [data['policies'], data['identity_policies']]
     .flatMap((list) => (Array.isArray(list) ? list.map(String) : []))

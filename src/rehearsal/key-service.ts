@@ -1,6 +1,7 @@
 import { join } from 'node:path';
 import type { MigrateSealScript } from '../ceremony/kinds/migrate-seal/script.ts';
 import { QuorateError } from '../core/errors.ts';
+import { apiCall, writePath } from '../vault/api/commands.ts';
 import { partOf } from '../vault/responses.ts';
 import { type ClusterOptions, startCluster, type ThrowawayCluster } from './cluster.ts';
 import { openSinglePeer } from './single-peer.ts';
@@ -27,10 +28,10 @@ export async function startKeyService(
   const peer = connectPeer({ name: 'the key service', address, ca: cluster.caFile });
   try {
     const session = await openSinglePeer(peer, options.signal);
-    await session.write('sys/mounts/transit', { type: 'transit' });
+    await session.write(writePath('mount', { mount_point: 'transit' }), { type: 'transit' });
     for (const key of ['old', 'new']) await session.write(`transit/keys/${key}`, {});
-    await session.write('sys/policies/acl/seal', { policy: POLICY });
-    const created = await session.request('POST', 'auth/token/create-orphan', { policies: ['seal'], period: '24h' });
+    await session.write(writePath('writeAclPolicy', { name: 'seal' }), { policy: POLICY });
+    const created = await session.request(...apiCall('tokenCreateOrphan'), { policies: ['seal'], period: '24h' });
     session.close();
     const token = partOf(created, 'auth')['client_token'];
     if (typeof token !== 'string') throw new QuorateError('server-response', 'the key service issued no token');

@@ -1,5 +1,6 @@
 import { atOnce } from '../core/at-once.ts';
 import { isQuorateError } from '../core/errors.ts';
+import { apiCall } from '../vault/api/commands.ts';
 import { isRecord } from '../vault/fields.ts';
 import { findStore, type KvStore, listStores } from '../vault/kv-store.ts';
 import { isUnknownToken, refusal } from '../vault/refusal.ts';
@@ -113,5 +114,5 @@ export async function survey(asker: Asker, paths: readonly string[], options: Su
 
 /** Servers deny everything to a token that they do not know. */
 async function hasEnded(asker: Asker, signal: AbortSignal): Promise<boolean> {
-  return isUnknownToken(await asker.request('GET', 'auth/token/lookup-self', undefined, { signal }));
+  return isUnknownToken(await asker.request(...apiCall('tokenLookupSelf'), undefined, { signal }));
 }

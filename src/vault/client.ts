@@ -6,7 +6,7 @@ import { encodeJson, secretsIn } from './body.ts';
 import { QuorateError } from '../core/errors.ts';
 import { findEdgeRefusal } from './edge-refusal.ts';
 import { IDEMPOTENCY_HEADER } from './idempotency-key.ts';
-import { encodePath, encodeQuery, encodeSegment } from './paths.ts';
+import { encodePath, encodeQuery } from './paths.ts';
 import type { CallOptions, Method, Reply, UploadSource } from './peer.ts';
 import { noteToken } from './server-cli.ts';
 import type { Secret } from '../core/secret.ts';
@@ -52,7 +52,7 @@ const FIRST_LOOK = 50;
 /**
  * Calls to one peer through node-vault 0.12.0, of which only the composing of the request is left: whatever it
  * would do with sockets, redirects, environment, tokens, logging, schemas or statuses is taken from it here.
- * The contract tests name each point. Nothing else imports node-vault.
+ * The contract tests name each point. Only this file and api/commands.ts import node-vault.
  */
 export class VaultClient {
   readonly transport: Transport;
@@ -66,9 +66,8 @@ export class VaultClient {
     const { origin, base } = this.transport.address;
     const options = {
       'endpoint': `${origin}${base}`,
-      // None of its helpers: they drop fields, keep tokens and put arguments into paths as they are.
+      // Commands are resolved in api/commands.ts, before the session selects a peer.
       'commands': {},
-      'mustache': { render: renderPath },
       'debug': () => undefined,
       // Its validator would walk bodies and keep what it found wrong; answers are checked by our own schemas.
       'tv4': { validate: () => true },
@@ -223,15 +222,6 @@ function headersOf(call: Call): Record<string, string> {
   }
   if (call.source !== undefined) headers['Content-Type'] = 'application/octet-stream';
   return headers;
-}
-
-/** What node-vault would use mustache for: `{{name}}` in a path becomes one encoded segment. */
-function renderPath(template: string, values: Readonly<Record<string, unknown>>): string {
-  return template.replace(/\{\{\s*(\w+)\s*\}\}/g, (_all, key: string) => {
-    const value = values[key];
-    if (typeof value !== 'string') throw new QuorateError('bug', 'a path template parameter has no value');
-    return encodeSegment(value);
-  });
 }
 
 /**

@@ -1,3 +1,4 @@
+import { apiCall, type ApiCall, endpointPath } from './api/commands.ts';
 import { type Call, type ServerReply, VaultClient } from './client.ts';
 import { endpointFor, identifyServer, type Server } from './flavour.ts';
 import { isQuorateError, QuorateError } from '../core/errors.ts';
@@ -10,7 +11,9 @@ import { noteFlavour } from './server-cli.ts';
 import { openSession, success } from './session.ts';
 import type { PeerSettings } from './settings.ts';
 
-const UNSEAL = 'sys/unseal';
+const UNSEAL = endpointPath('unsealServer');
+
+const toCall = ([method, path]: ApiCall): Pick<Call, 'method' | 'path'> => ({ method, path });
 
 /**
  * A peer to speak to. Nothing is sent and no file is read before the first call; the files' faults (`file-missing`,
@@ -24,7 +27,7 @@ export function connectPeer(settings: PeerSettings): Peer {
   let known: Server | undefined;
 
   const sealStatus = async (options?: CallOptions): Promise<SealStatus> => {
-    const reply = await client.call({ ...options, method: 'GET', path: 'sys/seal-status' });
+    const reply = await client.call({ ...options, ...toCall(apiCall('status')) });
     // It takes no token, and every server has it.
     const { base, origin } = client.transport.address;
     if (base !== '' && [403, 404].includes(reply.status)) {
@@ -45,7 +48,7 @@ export function connectPeer(settings: PeerSettings): Peer {
   };
 
   const unsealCall = async (body: Readonly<Record<string, unknown>>, options?: CallOptions): Promise<SealStatus> => {
-    const call: Call = { ...options, method: 'POST', path: UNSEAL, body, repeatable: false };
+    const call: Call = { ...options, ...toCall(apiCall('unsealServer')), body, repeatable: false };
     const reply = await client.call(call);
     if (reply.status !== 200) throw unsealError(name, reply);
     // A share was given: what it takes to know the server better may wait.
@@ -67,8 +70,8 @@ export function connectPeer(settings: PeerSettings): Peer {
     address: client.transport.address.text,
     settings,
     namespace: '',
-    initPath: 'sys/init',
-    sealPath: 'sys/seal',
+    initPath: endpointPath('initialiseServer'),
+    sealPath: endpointPath('sealServer'),
     unsealPath: UNSEAL,
     get certificate() {
       return client.transport.certificate;
@@ -78,11 +81,11 @@ export function connectPeer(settings: PeerSettings): Peer {
     },
     sealStatus,
     async health(options) {
-      const reply = await client.call({ ...options, method: 'GET', path: 'sys/health' });
+      const reply = await client.call({ ...options, ...toCall(apiCall('health')) });
       return readHealth(name, reply.status, reply.body, (reply.sentAt + reply.receivedAt) / 2);
     },
     async leader(options) {
-      const reply = await client.call({ ...options, method: 'GET', path: 'sys/leader' });
+      const reply = await client.call({ ...options, ...toCall(apiCall('leader')) });
       if (reply.status === 503) {
         throw new QuorateError('sealed', `${name} is sealed and cannot report the active node`, { hint: 'Unseal it first.' });
       }
@@ -118,7 +121,7 @@ async function identify(client: VaultClient, sealStatus: ServerReply, options?: 
   const said = payloadOf(sealStatus);
   const server = identifyServer(said);
   if (server !== undefined) return server;
-  const health = await client.call({ ...options, method: 'GET', path: 'sys/health' });
+  const health = await client.call({ ...options, ...toCall(apiCall('health')) });
   return identifyServer(said, payloadOf(health)) ?? { flavour: 'vault', version: '', hasNamespaces: false };
 }
 
@@ -139,8 +142,7 @@ async function initialise(
   try {
     reply = await client.call({
       ...options,
-      method: 'POST',
-      path: 'sys/init',
+      ...toCall(apiCall('initialiseServer')),
       body: initBody(request),
       repeatable: false,
       onSent: () => {

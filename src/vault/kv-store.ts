@@ -1,4 +1,5 @@
 import { QuorateError } from '../core/errors.ts';
+import { apiCall } from './api/commands.ts';
 import { isRecord } from './fields.ts';
 import type { CallOptions } from './peer.ts';
 import { refusal } from './refusal.ts';
@@ -22,8 +23,8 @@ const PREFLIGHT = /preflight capability check/;
  * @throws QuorateError `denied` (also where nothing is), `server-error`, `sealed`.
  */
 export async function findStore(asker: Asker, path: string, options: CallOptions): Promise<KvStore> {
-  const asked = `sys/internal/ui/mounts/${path}`;
-  const reply = await asker.request('GET', asked, undefined, options);
+  const [method, asked] = apiCall('readMountOfPath', { path });
+  const reply = await asker.request(method, asked, undefined, options);
   const data = dataOf(reply.body);
   if (reply.errors.some((line) => PREFLIGHT.test(line))) {
     throw new QuorateError('denied', `the token's policies do not allow reading ${path}, or no KV secrets engine is mounted there`, {
@@ -42,8 +43,8 @@ export async function findStore(asker: Asker, path: string, options: CallOptions
 
 /** All that this login may see something of. @throws QuorateError `denied`, `server-error`, `sealed`. */
 export async function listStores(asker: Asker, options: CallOptions): Promise<readonly KvStore[]> {
-  const asked = 'sys/internal/ui/mounts';
-  const reply = await asker.request('GET', asked, undefined, options);
+  const [method, asked] = apiCall('readVisibleMounts');
+  const reply = await asker.request(method, asked, undefined, options);
   const data = dataOf(reply.body);
   const mounts = isRecord(data) ? data['secret'] : undefined;
   if (reply.status !== 200 || !isRecord(mounts)) throw refusal('the server', `GET ${asked}`, reply);

@@ -1,4 +1,5 @@
 import { defined } from '../core/defined.ts';
+import { apiCall, endpointPath } from './api/commands.ts';
 import { unsealError } from './connect.ts';
 import { isQuorateError, QuorateError } from '../core/errors.ts';
 import { Fields } from './fields.ts';
@@ -74,7 +75,7 @@ function namespacePeer(server: Peer, namespace: string, logIn: () => Promise<Ses
   const segments = namespace.split('/');
   const child = segments.pop() ?? '';
   const parent = segments.join('/');
-  const own = `sys/namespaces/${child}`;
+  const own = endpointPath('readNamespace', { name: child });
   const fromRoot = parent === '' ? own : `${parent}/${own}`;
   let uuid: string | undefined;
   let known: SealStatus | undefined;
@@ -101,7 +102,7 @@ function namespacePeer(server: Peer, namespace: string, logIn: () => Promise<Ses
   /** The namespace's id, which a sealed one tells too; another one of the same name has another. */
   const identity = async (options?: CallOptions): Promise<string> => {
     if (uuid !== undefined) return uuid;
-    const reply = await ask('GET', own, undefined, options);
+    const reply = await ask(...apiCall('readNamespace', { name: child }), undefined, options);
     if (reply.status !== 200) throw namespaceRefusal(name, 'GET', fromRoot, namespace, reply);
     const it = new Fields(dataOf(reply.body));
     const found = it.text('uuid');
@@ -133,7 +134,7 @@ function namespacePeer(server: Peer, namespace: string, logIn: () => Promise<Ses
         hint: 'Unseal the cluster before its namespaces: quorate unseal.',
       });
     }
-    const reply = await ask('GET', `${own}/seal-status`, undefined, options);
+    const reply = await ask(...apiCall('readNamespaceSealStatus', { name: child }), undefined, options);
     if (isMissing(reply)) return { ...status, ...NOT_THERE };
     if (reply.status !== 200) throw namespaceRefusal(name, 'GET', `${fromRoot}/seal-status`, namespace, reply);
     return read(status, reply.body, options);
@@ -141,7 +142,7 @@ function namespacePeer(server: Peer, namespace: string, logIn: () => Promise<Ses
 
   const unsealCall = async (body: Readonly<Record<string, unknown>>, options?: CallOptions): Promise<SealStatus> => {
     const status = known ?? (await sealStatus(options));
-    const reply = await ask('PUT', `${own}/unseal`, body, options);
+    const reply = await ask(...apiCall('unsealNamespace', { name: child }), body, options);
     if (says(reply, 'post-unseal')) throw notLoaded(name, namespace);
     if (reply.status === 400) throw unsealError(name, reply);
     if (reply.status !== 200) throw namespaceRefusal(name, 'PUT', `${fromRoot}/unseal`, namespace, reply);
@@ -158,7 +159,7 @@ function namespacePeer(server: Peer, namespace: string, logIn: () => Promise<Ses
       return server.certificate;
     },
     sealStatus,
-    initialise: (request, options) => create({ name, namespace, own, fromRoot, ask }, request, options),
+    initialise: (request, options) => create({ name, namespace, child, fromRoot, ask }, request, options),
     unseal: (share, options = {}) => unsealCall({ key: share }, options),
     resetUnseal: (options) => unsealCall({ reset: true }, options),
     session: (inside) => ({ ...server.session(inside).inNamespace(namespace), peer }),
@@ -190,14 +191,14 @@ const NOT_THERE = {
 interface Creation {
   readonly name: string;
   readonly namespace: string;
-  readonly own: string;
+  readonly child: string;
   readonly fromRoot: string;
   readonly ask: (method: Method, path: string, body?: unknown, options?: CallOptions) => Promise<Reply>;
 }
 
 /** Creates the namespace, which is sealed then. Its shares are told once: hexadecimal, with keys of OpenPGP messages. */
 async function create(
-  { name, namespace, own, fromRoot, ask }: Creation,
+  { name, namespace, child, fromRoot, ask }: Creation,
   { shares, threshold, pgpKeys }: InitRequest,
   options?: CallOptions,
 ): Promise<InitReply> {
@@ -206,7 +207,7 @@ async function create(
   const seen = { sent: false };
   let reply: Reply;
   try {
-    reply = await ask('POST', own, body, {
+    reply = await ask(...apiCall('createNamespace', { name: child }), body, {
       ...options,
       onSent: () => {
         seen.sent = true;

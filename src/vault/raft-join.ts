@@ -1,6 +1,7 @@
 import { isIPv6 } from 'node:net';
 import { defined } from '../core/defined.ts';
 import { QuorateError } from '../core/errors.ts';
+import { apiCall } from './api/commands.ts';
 import { parseAddress } from './address.ts';
 import type { CallOptions, Peer } from './peer.ts';
 import { payloadOf } from './responses.ts';
@@ -33,7 +34,7 @@ export async function joinRaftCluster(
   try {
     for (const address of addresses) {
       const body = { leader_api_addr: address, ...(address.startsWith('https:') ? await describeTrust(active) : {}) };
-      const reply = await session.inNamespace('').request('POST', 'sys/storage/raft/join', body, { signal });
+      const reply = await session.inNamespace('').request(...apiCall('raftJoin'), body, { signal });
       if (reply.status === 200 && payloadOf(reply)['joined'] === true) return true;
       reason = reply.errors.join('; ') || `status ${reply.status}`;
     }

@@ -1,4 +1,5 @@
 import { rethrowBug } from '../core/errors.ts';
+import { apiCall, endpointPath } from './api/commands.ts';
 import type { CallOptions, ClusterSession, Reply, Session } from './peer.ts';
 import { isUnknownToken, refusal } from './refusal.ts';
 import { type Members, partOf, payloadOf } from './responses.ts';
@@ -8,13 +9,13 @@ export type TokenSession = Pick<ClusterSession, 'request' | 'atOthers' | 'withTo
 
 type Requester = Pick<Session, 'request'>;
 
-const LOOKUP_PATH = 'auth/token/lookup-self';
-const RENEW_PATH = 'auth/token/renew-self';
+const LOOKUP_PATH = endpointPath('tokenLookupSelf');
+const RENEW_PATH = endpointPath('tokenRenewSelf');
 const REVOKE_TIMEOUT_MS = 5_000;
 
 /** Sends `lookup-self`, and returns the reply whatever its status. */
 export const requestSelf = (session: Requester, options?: CallOptions): Promise<Reply> =>
-  session.request('GET', LOOKUP_PATH, undefined, options);
+  session.request(...apiCall('tokenLookupSelf'), undefined, options);
 
 /** Returns the properties of the session's token. @throws QuorateError as `refusal`. */
 export async function lookUpSelf(session: Requester, options?: CallOptions): Promise<Members> {
@@ -52,7 +53,7 @@ export interface Renewal {
  */
 export async function renewSelf(session: Requester, incrementMs?: number, options?: CallOptions): Promise<Renewal> {
   const body = incrementMs === undefined ? {} : { increment: `${Math.ceil(incrementMs / 1000)}s` };
-  const reply = await session.request('POST', RENEW_PATH, body, { ...options, repeatable: true });
+  const reply = await session.request(...apiCall('tokenRenewSelf'), body, { ...options, repeatable: true });
   // In a token's last second, both servers answer with status 500.
   const isPastMaximum = reply.errors.some((line) => line.includes('past the max TTL'));
   if (isPastMaximum || isTokenRejected(reply)) return { ttlMs: 0, isFinal: true };
@@ -88,7 +89,7 @@ export async function revokeSelf(
   if (isTokenSubstituted(before, accessor)) return 'substituted';
   if (before.status !== 200 && before.status !== 403) throw refusal('the server', `GET ${LOOKUP_PATH}`, before);
   // The look-up that follows settles a lost reply.
-  await session.request('POST', 'auth/token/revoke-self', {}, { ...limited, repeatable: true }).catch(rethrowBug);
+  await session.request(...apiCall('tokenRevokeSelf'), {}, { ...limited, repeatable: true }).catch(rethrowBug);
   return isTokenRejected(await requestSelf(session, limited)) ? 'revoked' : 'valid';
 }
 

@@ -1,3 +1,4 @@
+import { apiCall } from './api/commands.ts';
 import { isLegacyEndpoint, type Purpose } from './flavour.ts';
 import type { Peer } from './peer.ts';
 import { refusal } from './refusal.ts';
@@ -12,9 +13,10 @@ export async function isOpenToAnybody(peer: Peer, purpose: Purpose, signal?: Abo
   if (peer.namespace !== '') return false;
   const endpoint = await peer.endpoint(purpose);
   if (!isLegacyEndpoint(endpoint)) return false;
-  const path = `${endpoint}/${purpose === 'generate-root' ? 'attempt' : 'init'}`;
+  const command = purpose === 'generate-root' ? 'readRootAttempt' : 'readRotationStatus';
+  const [method, path] = apiCall(command, { operation: endpoint });
   const anonymous = peer.session();
-  const reply = await anonymous.request('GET', path, undefined, { signal });
+  const reply = await anonymous.request(method, path, undefined, { signal });
   // Without a token: 403, on some releases 400 `missing client token`.
   if (reply.status === 403 || reply.errors.some((line) => line.includes('missing client token'))) return false;
   // A seal without recovery keys says so to anybody (400).

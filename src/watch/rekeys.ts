@@ -1,6 +1,7 @@
 import { rethrowBug } from '../core/errors.ts';
 import type { PeerSurvey } from '../ceremony/survey.ts';
 import type { Beside } from './follow/follow.ts';
+import { apiCall } from '../vault/api/commands.ts';
 import { rekeyEntry } from '../vault/audit/server-log.ts';
 import { isOlderThan } from '../vault/flavour.ts';
 
@@ -43,11 +44,11 @@ export class Rekeys {
 
   /** Of the rotation that is under way. */
   async #nonceAt({ peer, seal }: PeerSurvey, now: number): Promise<string | undefined> {
-    const path = seal?.recoverySeal === true ? 'sys/rekey-recovery-key/init' : 'sys/rekey/init';
+    const call = apiCall(seal?.recoverySeal === true ? 'readRecoveryRekeyStatus' : 'readRekeyStatus');
     const session = peer.session();
     try {
       const options = { timeout: TIMEOUT, signal: this.#signal, impatient: true };
-      const reply = await session.request('GET', path, undefined, options);
+      const reply = await session.request(...call, undefined, options);
       if (reply.status === 403) {
         // A refusal by Vault 2 itself means that rekeys need a token, and are in the audit log.
         const isAudited = reply.errors.includes('permission denied') && !isOlderThan(seal?.version ?? '', '2.0');

@@ -1,5 +1,6 @@
 import { loggedCall } from '../ceremony/record/audit/logged.ts';
 import { OperationTracker } from '../ceremony/record/audit/operation-tracker.ts';
+import { endpointPath } from '../vault/api/commands.ts';
 import { type AuditEntry, isHandedOn } from '../vault/audit/entry.ts';
 import type { TimedEntry } from '../vault/audit/parser.ts';
 import { Alerts } from './alerts.ts';
@@ -11,7 +12,7 @@ import { UnansweredRequests } from './unanswered.ts';
  * Where `quorate watch` sends requests that have to appear in the logs: needs no login, tells nothing without one, and is
  * logged with its path in clear (OpenBao 2.7, Vault 1.14).
  */
-export const CANARY = 'sys/internal/ui/mounts/quorate-watch-';
+export const CANARY = endpointPath('readMountOfPath', { path: 'quorate-watch-' });
 
 export const isCanary = ({ request }: AuditEntry): boolean => request.path.startsWith(CANARY);
 

@@ -5,6 +5,7 @@ import { changeLines } from '../../cli/changes.ts';
 import { defineCommand } from '../../cli/command.ts';
 import { logIn } from '../../cli/log-in.ts';
 import { lookForLeftovers, runSetup, type SetupTarget } from '../../cli/run-setup.ts';
+import { readPath } from '../../vault/api/commands.ts';
 import type { Session } from '../../vault/peer.ts';
 import { findChanges } from '../../vault/setup/changes.ts';
 import { announceSetup } from '../../watch/commands/announce.ts';
@@ -98,7 +99,7 @@ async function abilitiesOf(
   server: SealStatus,
 ): Promise<Abilities> {
   const { signal, output } = context;
-  const live = (await session.read('sys/policies/acl/default', { signal })) as object | null;
+  const live = (await session.read(readPath('readAclPolicy', { name: 'default' }), { signal })) as object | null;
   const checksPolicies = live !== null && 'cas_required' in live;
   if (!checksPolicies && setup['check-and-set'].policies) {
     output.warn('this server does not support check-and-set for policies: any token with write access can overwrite them');

@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { QuorateError } from '../../core/errors.ts';
 import { fault, type Finding, ok, warning } from '../../core/finding.ts';
+import { apiCall, endpointPath } from '../../vault/api/commands.ts';
 import { refusal } from '../../vault/refusal.ts';
 import { partOf } from '../../vault/responses.ts';
 import { loginPath } from '../../vault/setup/logins.ts';
@@ -25,7 +26,7 @@ const HOLDER = 'quorate access doctor';
 export async function examineJob(request: ExamineRequest, role: AccessRole): Promise<readonly Finding[]> {
   const { session, loaded, flavour, signal } = request;
   const isOver = (): boolean => signal.aborted;
-  const paths = new Set([loginPath(role), `sys/policies/acl/${ownName(loaded.setup, role.name)}`]);
+  const paths = new Set([loginPath(role), endpointPath('readAclPolicy', { name: ownName(loaded.setup, role.name) })]);
   const abilities = { checksPolicies: false, limitsCertificates: false, limitsLifetimes: flavour === 'openbao' };
   const own = resourcesOf(loaded, abilities).filter(({ path }) => paths.has(path));
   const setup = await attempt('setup', async () => {
@@ -115,7 +116,7 @@ async function makeToken(
   { name }: AccessRole,
   tokens: MadeTokens,
 ): Promise<string> {
-  const path = 'auth/token/create';
+  const [method, path] = apiCall('tokenCreate');
   const body = {
     policies: [ownName(loaded.setup, name)],
     no_default_policy: true,
@@ -124,7 +125,7 @@ async function makeToken(
     display_name: 'quorate-access-doctor',
     meta: { key: tokens.mark },
   };
-  const reply = await session.request('POST', path, body, tokens.options);
+  const reply = await session.request(method, path, body, tokens.options);
   const { accessor } = partOf(reply, 'auth');
   if (reply.status === 200 && typeof accessor === 'string') {
     tokens.add(accessor);

@@ -1,6 +1,7 @@
 import { isQuorateError, isUnanswered, QuorateError } from '../../core/errors.ts';
 import { type Finding, ok, warning } from '../../core/finding.ts';
 import type { Secret } from '../../core/secret.ts';
+import { writePath } from '../../vault/api/commands.ts';
 import { connectPeer } from '../../vault/connect.ts';
 import { sawNone, understandCertificate } from '../../vault/login/cert.ts';
 import { type Login, loginAt } from '../../vault/login/outcome.ts';
@@ -67,7 +68,7 @@ const withSecretId =
     const seen = { isElsewhere: false };
     const body = { role_id: roleId, secret_id: secret };
     try {
-      return await loginAt(peer, `auth/${mount}/login`, body, options, ({ errors }) => {
+      return await loginAt(peer, writePath('approleLogin', { mount_point: mount }), body, options, ({ errors }) => {
         seen.isElsewhere = errors.some((line) => line.includes('CIDR'));
         return undefined;
       });
@@ -85,7 +86,8 @@ export const withCertificate =
     const understand = understandCertificate(own, { method: 'cert', mount, role });
     const seen = { isUnseen: false };
     try {
-      return await loginAt(own, `auth/${mount}/login`, { name: role }, options, (reply) => {
+      const path = writePath('certLoginAtMount', { mount_point: mount });
+      return await loginAt(own, path, { name: role }, options, (reply) => {
         seen.isUnseen = sawNone(reply);
         return understand(reply);
       });

@@ -1,5 +1,6 @@
 import { fault, type Finding, ok, warning } from '../../core/finding.ts';
 import { counted } from '../../core/layout.ts';
+import { apiCall } from '../../vault/api/commands.ts';
 import type { Session } from '../../vault/peer.ts';
 import { refusal } from '../../vault/refusal.ts';
 import { payloadOf } from '../../vault/responses.ts';
@@ -53,9 +54,9 @@ export function expectedRights(rules: Rules): ReadonlyMap<string, readonly strin
 /** What the server lets a token do, and what the file says. @throws QuorateError `denied`, `server-error`. */
 export async function compareRights(session: Session, accessor: string, rules: Rules): Promise<readonly Finding[]> {
   const expected = expectedRights(rules);
-  const path = 'sys/capabilities-accessor';
+  const [method, path] = apiCall('capabilitiesAccessor');
   const paths = [...expected.keys()];
-  const reply = await session.request('POST', path, { accessor, paths }, { repeatable: true });
+  const reply = await session.request(method, path, { accessor, paths }, { repeatable: true });
   if (reply.status !== 200) throw refusal('the server', `POST ${path}`, reply);
   const live = payloadOf(reply);
   const findings: Finding[] = [];

@@ -1,4 +1,5 @@
 import { QuorateError } from '../../core/errors.ts';
+import { apiCall, listPath } from '../../vault/api/commands.ts';
 import type { CallOptions, ClusterSession } from '../../vault/peer.ts';
 import { refusal } from '../../vault/refusal.ts';
 import { type Members, payloadOf } from '../../vault/responses.ts';
@@ -45,8 +46,8 @@ export class MadeTokens {
   async end(): Promise<number> {
     if (this.#sent > this.#accessors.size) for (const one of await this.#findLost()) this.add(one);
     for (const accessor of this.#accessors) {
-      const path = 'auth/token/revoke-accessor';
-      const reply = await this.#session.request('POST', path, { accessor }, { repeatable: true });
+      const [method, path] = apiCall('tokenRevokeAccessor');
+      const reply = await this.#session.request(method, path, { accessor }, { repeatable: true });
       if ((await this.#metadataOf(accessor)) === undefined) continue;
       if (reply.status >= 300) throw refusal('the server', `POST ${path}`, reply);
       throw new QuorateError('lease-unrevoked', `token ${accessor} was revoked but still exists on the server`, {
@@ -57,7 +58,7 @@ export class MadeTokens {
   }
 
   async #findLost(): Promise<readonly string[]> {
-    const waiting = [...(await this.#session.list('auth/token/accessors'))];
+    const waiting = [...(await this.#session.list(listPath('tokenAccessors')))];
     const found: string[] = [];
     const look = async (): Promise<void> => {
       for (let one = waiting.pop(); one !== undefined; one = waiting.pop()) {
@@ -71,8 +72,8 @@ export class MadeTokens {
 
   /** Undefined for a token that has ended. */
   async #metadataOf(accessor: string): Promise<Members | undefined> {
-    const path = 'auth/token/lookup-accessor';
-    const reply = await this.#session.request('POST', path, { accessor }, { repeatable: true });
+    const [method, path] = apiCall('tokenLookupAccessor');
+    const reply = await this.#session.request(method, path, { accessor }, { repeatable: true });
     if (reply.status === 200) return (payloadOf(reply)['meta'] ?? {}) as Members;
     // 400 `invalid accessor`; 403 `bad token` for an accessor whose token is gone (both servers).
     const isGone = reply.errors.some((line) => /invalid accessor|bad token/.test(line));

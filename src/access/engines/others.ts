@@ -1,5 +1,6 @@
 import { isQuorateError } from '../../core/errors.ts';
 import { keyRole } from '../../credentials/providers/transit-token.ts';
+import { readPath } from '../../vault/api/commands.ts';
 import type { Session } from '../../vault/peer.ts';
 import type { Members } from '../../vault/responses.ts';
 import type { Leftover } from '../../vault/setup/leftovers.ts';
@@ -35,7 +36,7 @@ export async function othersEngine(
 ): Promise<string | undefined> {
   const mount = engineMounts(setup).find((one) => path.startsWith(`${one}/`) || path.includes(`/${keyRole(one, '')}`));
   if (mount === undefined) return undefined;
-  const live = (await session.read(`sys/mounts/${mount}`, { signal })) as Members | null;
+  const live = (await session.read(readPath('readMount', { mount_point: mount }), { signal })) as Members | null;
   return live?.['description'] === keeperPolicy(setup) ? undefined : mount;
 }
 
@@ -51,7 +52,7 @@ export async function engineRolesLeft(
     ),
     ...certificateRoles(setup).map((role) => signingPath(setup, role)),
   ]);
-  const reading = session.read('sys/mounts', { signal }).catch((error: unknown) => {
+  const reading = session.read(readPath('mounts'), { signal }).catch((error: unknown) => {
     // Who sets up logins alone need not be allowed to see engines.
     if (wanted.size === 0 && isQuorateError(error, 'denied')) return null;
     throw error;
@@ -79,10 +80,10 @@ export async function keyLoginsLeft(
   const wanted = new Set(setup['encryption-keys'].map(({ mount, name }) => keyRole(mount, name)));
   const left: Leftover[] = [];
   for (const name of policies.filter((one) => one.startsWith('quorate-key.') && !wanted.has(one))) {
-    const path = `sys/policies/acl/${name}`;
+    const path = readPath('readAclPolicy', { name });
     const live = (await session.read(path, { signal })) as Members | null;
     if (!String(live?.['policy']).startsWith(madeBy(setup))) continue;
-    const role = `auth/token/roles/${name}`;
+    const role = readPath('getTokenRole', { role_name: name });
     if ((await session.read(role, { signal })) !== null) left.push({ path: role, lines: [] });
     left.push({ path, lines: [] });
   }

@@ -1,5 +1,6 @@
 import { defined } from '../../core/defined.ts';
 import { assertFault, isQuorateError } from '../../core/errors.ts';
+import { apiCall } from '../../vault/api/commands.ts';
 import type { Peer, Session } from '../../vault/peer.ts';
 import { payloadOf } from '../../vault/responses.ts';
 import { bare } from './nodes.ts';
@@ -56,7 +57,7 @@ export async function askPeer(peer: Peer, session: Session, clusterId: string, s
 async function ownAddress(peer: Peer, session: Session, signal: AbortSignal): Promise<string | undefined> {
   const there = session.at(peer);
   try {
-    const reply = await there.inNamespace('').request('GET', 'sys/config/state/sanitized', undefined, { signal });
+    const reply = await there.inNamespace('').request(...apiCall('readServerConfig'), undefined, { signal });
     const { cluster_addr: address } = payloadOf(reply);
     return reply.status === 200 && typeof address === 'string' && address !== '' ? bare(address) : undefined;
   } catch (error) {

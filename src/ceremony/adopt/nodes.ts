@@ -1,4 +1,5 @@
 import { QuorateError } from '../../core/errors.ts';
+import { apiCall, type ApiCall } from '../../vault/api/commands.ts';
 import { isLoopbackHost } from '../../vault/address.ts';
 import { isRecord } from '../../vault/fields.ts';
 import type { Reply, Session } from '../../vault/peer.ts';
@@ -40,11 +41,11 @@ interface RaftServer {
  */
 export async function readNodes(session: Session, signal: AbortSignal): Promise<Nodes> {
   const root = session.inNamespace('');
-  const get = async (path: string): Promise<Readonly<Record<string, unknown>>> =>
-    payload(await root.request('GET', path, undefined, { signal }));
-  const ha = haNodes(await get('sys/ha-status'));
-  let raft = raftServers(await get('sys/storage/raft/configuration'));
-  if (raft.length === 0) raft = autopilotServers(await get('sys/storage/raft/autopilot/state'));
+  const get = async (call: ApiCall): Promise<Readonly<Record<string, unknown>>> =>
+    payload(await root.request(...call, undefined, { signal }));
+  const ha = haNodes(await get(apiCall('readHaStatus')));
+  let raft = raftServers(await get(apiCall('readRaftConfiguration')));
+  if (raft.length === 0) raft = autopilotServers(await get(apiCall('readAutopilotState')));
   return joinNodes(ha, raft);
 }
 

@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { assertFault, QuorateError, rethrowBug } from '../../core/errors.ts';
+import { apiCall } from '../../vault/api/commands.ts';
 import type { Leader, Peer } from '../../vault/peer.ts';
 import { serverCli } from '../../vault/server-cli.ts';
 import { askUntil } from '../by-hand.ts';
@@ -127,7 +128,7 @@ export async function stepDown(run: Run, isDone: () => Promise<boolean>, only?: 
     if (only !== undefined && peer !== only) return undefined;
     await assertSpare(run, peer);
     if ((await readLeader(run, peer))?.isSelf !== true) return undefined;
-    const reply = await session.request('POST', 'sys/step-down', {}).catch((error: unknown) => {
+    const reply = await session.request(...apiCall('stepDownLeader'), {}).catch((error: unknown) => {
       // The caller checks which peer is active afterwards.
       rethrowBug(error);
       return undefined;

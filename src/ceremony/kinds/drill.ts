@@ -13,6 +13,7 @@ import { keepRoster } from '../roster/keep.ts';
 import { withProved } from '../roster/roster.ts';
 import { COMMON, participantFaults } from '../script.ts';
 import { surveyCluster } from '../survey.ts';
+import { apiCall } from '../../vault/api/commands.ts';
 import { payloadOf } from '../../vault/responses.ts';
 
 const drillScript = v.strictObject({ ceremony: v.literal('drill'), ...COMMON });
@@ -74,7 +75,7 @@ async function shape(run: Run, purpose: RotationPurpose): Promise<string> {
   return onLeader(run, async (leadership) => {
     const { required, started } = await (await RotationOperation.on(leadership.session, purpose)).status();
     const { shares, threshold } = await leadership.peer.sealStatus({ signal: run.signal });
-    const reply = await leadership.session.request('GET', 'sys/key-status', undefined, { signal: run.signal });
+    const reply = await leadership.session.request(...apiCall('readKeyStatus'), undefined, { signal: run.signal });
     const { term } = payloadOf(reply);
     return (
       `${threshold} of ${shares} shares, ${required} required, ` +

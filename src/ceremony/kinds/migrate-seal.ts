@@ -17,6 +17,7 @@ import { NEW_SEAL, trySeal, trySealFaults, untriedSealWarning } from './migrate-
 import { failed, type Finding, notice } from '../findings.ts';
 import { surveyCluster } from '../survey.ts';
 import { note } from '../acts.ts';
+import { endpointPath } from '../../vault/api/commands.ts';
 import { isOlderThan } from '../../vault/flavour.ts';
 
 /**
@@ -56,8 +57,8 @@ export const migrateSeal: Kind<MigrateSealScript> = {
         purpose: script.from === SHAMIR ? 'rotate-root-key' : 'rotate-recovery-key',
         takesEffect: false,
         also: [
-          ['sys/storage/raft/snapshot', 'read'],
-          ['sys/step-down', 'update', 'sudo'],
+          [endpointPath('downloadSnapshot'), 'read'],
+          [endpointPath('stepDownLeader'), 'update', 'sudo'],
         ],
       })),
       ...surveys.flatMap(({ peer, seal }): Finding[] =>

@@ -1,5 +1,6 @@
 import * as v from 'valibot';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
+import { apiCall, writePath } from '../../vault/api/commands.ts';
 import type { Session } from '../../vault/peer.ts';
 import type { Kind, Run, Step } from '../kind.ts';
 import { type Leadership, onLeader } from '../leadership.ts';
@@ -78,7 +79,7 @@ async function rotate(run: Run, leadership: Leadership): Promise<void> {
       facts: { term: now.term, installed: now.installed },
     });
   }
-  const path = await session.peer.endpoint('rotate-keyring');
+  const path = writePath('rotateKey', { operation: await session.peer.endpoint('rotate-keyring') });
   for (const again of [false, true]) {
     await leadership.check(run);
     const sent = await send(session, path);
@@ -139,8 +140,9 @@ async function recordAfter(run: Run, before: number, term: number): Promise<void
 /** The term and the automatic rotation, for people. */
 async function keyringFindings(session: Session): Promise<readonly Finding[]> {
   const { term, installed, encryptions } = await readTerm(session);
-  const path = `${await session.peer.endpoint('rotate-keyring')}/config`;
-  const reply = await session.request('GET', path);
+  const operation = await session.peer.endpoint('rotate-keyring');
+  const [method, path] = apiCall('readKeyringRotationConfig', { operation });
+  const reply = await session.request(method, path);
   const { enabled, interval, max_operations: operations } = payloadOf(reply);
   const automatic =
     reply.status !== 200
@@ -162,7 +164,7 @@ interface Term {
 
 /** `sys/key-status` of the leader: a standby may not have taken the newest term in yet. */
 async function readTerm(session: Session): Promise<Term> {
-  const reply = await session.request('GET', 'sys/key-status');
+  const reply = await session.request(...apiCall('readKeyStatus'));
   if (reply.status === 403) {
     throw new QuorateError('denied', 'the token is not permitted to read sys/key-status', {
       hint: 'Grant read on that path in its policy: the key term is needed to verify the rotation.',

@@ -1,3 +1,4 @@
+import { apiCall } from '../../vault/api/commands.ts';
 import type { Reply, Session } from '../../vault/peer.ts';
 import { type Action, actionTitle, type Plan } from './schema.ts';
 import { FLAVOUR_NAMES } from '../../vault/flavour.ts';
@@ -72,7 +73,7 @@ async function lacksType(session: Session, kind: MountPath['kind'], type: unknow
   const name = typeof type === 'string' ? type.replace(/^kv-v[12]$/, 'kv') : '';
   if (!/^[\w-]+$/.test(name) || name === 'plugin') return undefined;
   // Namespaces have no catalogue of their own.
-  const { status } = await session.inNamespace('').request('GET', `sys/plugins/catalog/${kind}/${name}`);
+  const { status } = await session.inNamespace('').request(...apiCall('readPlugin', { type: kind, name }));
   return status === 404 ? `${await nameOf(session)} has no plugin ${name}` : undefined;
 }
 

@@ -1,5 +1,6 @@
 import { defined } from '../../core/defined.ts';
 import { isQuorateError, QuorateError, rethrowBug } from '../../core/errors.ts';
+import { apiCall, type ApiCall, readPath } from '../../vault/api/commands.ts';
 import type { Purpose } from '../../vault/flavour.ts';
 import type { Peer, Session } from '../../vault/peer.ts';
 import { refusal } from '../../vault/refusal.ts';
@@ -34,25 +35,33 @@ export class ServerOperation implements QuorumOperation {
   readonly vanishes: boolean;
   readonly #session: Session;
   readonly #path: string;
+  readonly #giveCall: ApiCall<'PUT'>;
   readonly #options: Options;
 
-  private constructor(session: Session, path: string, givePath: string, options: Options) {
+  private constructor(session: Session, path: string, giveCall: ApiCall<'PUT'>, options: Options) {
     const { verifies = false, vanishes = verifies } = options;
     this.peer = session.peer.name;
-    this.request = `PUT ${givePath}`;
+    this.request = giveCall.join(' ');
     // A new share that is given twice counts twice (OpenBao 2.7.2).
     this.knowsShares = !verifies;
     this.vanishes = vanishes;
     this.#session = session;
     this.#path = path;
+    this.#giveCall = giveCall;
     this.#options = options;
   }
 
   static async on(session: Session, purpose: ServerPurpose, options: Options = {}): Promise<ServerOperation> {
-    const path = await session.peer.endpoint(purpose);
-    if (options.verifies === true) return new ServerOperation(session, `${path}/verify`, `${path}/verify`, options);
-    if (purpose !== 'generate-root') return new ServerOperation(session, `${path}/init`, `${path}/update`, options);
-    return new ServerOperation(session, `${path}/attempt`, `${path}/update`, { ...options, vanishes: true });
+    const at = { operation: await session.peer.endpoint(purpose) };
+    if (options.verifies === true) {
+      const verify = apiCall('submitVerificationShare', at);
+      return new ServerOperation(session, readPath('readVerificationStatus', at), verify, options);
+    }
+    const give = apiCall('submitShare', at);
+    if (purpose !== 'generate-root') {
+      return new ServerOperation(session, readPath('readRotationStatus', at), give, options);
+    }
+    return new ServerOperation(session, readPath('readRootAttempt', at), give, { ...options, vanishes: true });
   }
 
   async status(signal: AbortSignal = new AbortController().signal): Promise<QuorumStatus> {
@@ -67,8 +76,7 @@ export class ServerOperation implements QuorumOperation {
   async give(share: Share, nonce: string): Promise<Answer> {
     const key = shareText(share);
     try {
-      const path = this.request.slice('PUT '.length);
-      return readAnswer(this.peer, await this.#session.request('PUT', path, { key, nonce }));
+      return readAnswer(this.peer, await this.#session.request(...this.#giveCall, { key, nonce }));
     } catch (error) {
       if (!isQuorateError(error) || error.code === 'denied' || error.code === 'bug') throw error;
       if (error instanceof SealFailure) throw error;

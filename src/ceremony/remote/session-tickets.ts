@@ -1,4 +1,5 @@
 import { assertFault, QuorateError } from '../../core/errors.ts';
+import { apiCall } from '../../vault/api/commands.ts';
 import type { Peer, Session } from '../../vault/peer.ts';
 import { refusal } from '../../vault/refusal.ts';
 import type { Run } from '../kind.ts';
@@ -28,7 +29,8 @@ export const needsReissue = ({ issuedAt }: SessionTickets): boolean => Date.now(
  */
 export async function issueSessionTickets(run: Run, active: Peer): Promise<SessionTickets | undefined> {
   return withLogin(run, active, async (session) => {
-    if ((await session.request('GET', `auth/token/roles/${TICKET_ROLE}`)).status !== 200) return undefined;
+    const role = await session.request(...apiCall('getTokenRole', { role_name: TICKET_ROLE }));
+    if (role.status !== 200) return undefined;
     const changed = await findTicketRoleProblem(session, run.signal);
     if (changed !== undefined) throw new QuorateError('denied', changed.problem, { hint: changed.fix });
     const { id: ceremony } = openingOf(run.events);
@@ -50,8 +52,8 @@ async function createToken(
   ceremony: string,
   holder: string,
 ): Promise<{ readonly token: string; readonly accessor: string }> {
-  const path = `auth/token/create/${TICKET_ROLE}`;
-  const reply = await session.request('POST', path, {
+  const [method, path] = apiCall('tokenCreateRole', { role_name: TICKET_ROLE });
+  const reply = await session.request(method, path, {
     policies: [TICKET_ROLE],
     ttl: `${TICKET_TTL_SECONDS}s`,
     display_name: plainName(holder),
@@ -74,8 +76,8 @@ export async function revokeSessionTickets(session: Session, accessors: readonly
   const options = { timeout: REVOKE_TIMEOUT_MS, repeatable: true };
   for (const accessor of accessors) {
     try {
-      await session.request('POST', 'auth/token/revoke-accessor', { accessor }, options);
-      const { errors } = await session.request('POST', 'auth/token/lookup-accessor', { accessor }, options);
+      await session.request(...apiCall('tokenRevokeAccessor'), { accessor }, options);
+      const { errors } = await session.request(...apiCall('tokenLookupAccessor'), { accessor }, options);
       if (!errors.some((line) => /invalid accessor|bad token/.test(line))) left.push(accessor);
     } catch (error) {
       assertFault(error);

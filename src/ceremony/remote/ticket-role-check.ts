@@ -1,4 +1,5 @@
 import { sameField } from '../../core/documents/difference.ts';
+import { endpointPath } from '../../vault/api/commands.ts';
 import type { Session } from '../../vault/peer.ts';
 import { refusal } from '../../vault/refusal.ts';
 import { payloadOf } from '../../vault/responses.ts';
@@ -25,8 +26,8 @@ export async function findTicketRoleProblem(login: Session, signal: AbortSignal)
   const session = login.inNamespace('');
   const { mount } = LOCK_PLACE;
   const rules: readonly PolicyRule[] = [
-    [`auth/token/create/${TICKET_ROLE}`, 'update'],
-    [`auth/token/roles/${TICKET_ROLE}`, 'read'],
+    [endpointPath('tokenCreateRole', { role_name: TICKET_ROLE }), 'update'],
+    [endpointPath('getTokenRole', { role_name: TICKET_ROLE }), 'read'],
     [`${mount}/data/remote/ceremony/invitation`, 'create', 'read', 'update'],
     [`${mount}/metadata/remote/ceremony/receipts/`, 'list', 'read', 'delete'],
   ];

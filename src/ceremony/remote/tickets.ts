@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto';
 import { dirname } from 'node:path';
 import { assertFault, QuorateError } from '../../core/errors.ts';
+import { apiCall, deletePath, endpointPath, listPath, readPath } from '../../vault/api/commands.ts';
 import type { Session } from '../../vault/peer.ts';
 import { refusal } from '../../vault/refusal.ts';
 import { recordSetup } from '../record/audit/setups.ts';
@@ -129,7 +130,7 @@ function withinHome(namespace: string, home: string): string {
 function sealPath(inside: string): string {
   const names = inside.split('/').slice(0, -1);
   const own = names.pop() ?? '';
-  return [...names, 'sys/namespaces', own].join('/');
+  return [...names, endpointPath('listNamespaces'), own].join('/');
 }
 
 function reading(path: string): string {
@@ -171,8 +172,7 @@ export async function pinTickets(
   home: string,
 ): Promise<boolean | undefined> {
   const { ceremony } = invitation;
-  const path = `sys/policies/acl/${policyName(ceremony)}`;
-  const found = await login.session.request('GET', path);
+  const found = await login.session.request(...apiCall('readAclPolicy', { name: policyName(ceremony) }));
   if (found.status === 403) return undefined;
   if (found.status === 404) return false;
   await writePolicy(login, ceremony, invitation, home);
@@ -186,14 +186,15 @@ export async function writePolicy(
   invitation: Invitation | undefined,
   home: string,
 ): Promise<void> {
-  const path = `sys/policies/acl/${policyName(ceremony)}`;
+  const name = policyName(ceremony);
+  const [method, path] = apiCall('putAclPolicy', { name });
   const { session } = login;
   const purpose = invitation === undefined ? undefined : purposeOf(invitation.task);
   const endpoint = purpose === undefined ? '' : await session.peer.endpoint(purpose);
   const policy = ticketPolicy(ceremony, invitation, home, endpoint);
   await login.announce([path]);
-  await must(session, 'PUT', path, { policy });
-  const written = (await session.read(path)) as { policy?: unknown } | null;
+  await must(session, method, path, { policy });
+  const written = (await session.read(readPath('readAclPolicy', { name }))) as { policy?: unknown } | null;
   if (written?.policy === policy) return;
   throw new QuorateError(
     'server-response',
@@ -210,9 +211,9 @@ export async function issueTicket(login: TicketLogin, terms: TicketTerms): Promi
   const { session } = login;
   const { ceremony, holder, cidrs, ttl, wrapTtl } = terms;
   const role = roleName(ceremony, holder);
-  const rolePath = `auth/token/roles/${role}`;
+  const [roleMethod, rolePath] = apiCall('addTokenRole', { role_name: role });
   await login.announce([rolePath]);
-  await must(session, 'POST', rolePath, {
+  await must(session, roleMethod, rolePath, {
     allowed_policies: [policyName(ceremony)],
     token_no_default_policy: true,
     token_bound_cidrs: cidrs,
@@ -228,14 +229,14 @@ export async function issueTicket(login: TicketLogin, terms: TicketTerms): Promi
   if (bound !== cidrs.length || kept.token_no_default_policy !== true) {
     throw new QuorateError('server-response', `the ticket role read back from ${session.peer.name} lacks the requested restrictions`);
   }
-  const path = `auth/token/create/${role}`;
+  const [method, path] = apiCall('tokenCreateRole', { role_name: role });
   const body = {
     policies: [policyName(ceremony)],
     ttl: `${ttl}s`,
     display_name: plainName(holder),
     meta: { ceremony, custodian: holder },
   };
-  const reply = await must(session, 'POST', path, body, wrapTtl);
+  const reply = await must(session, method, path, body, wrapTtl);
   const wrap = (reply.body as { wrap_info?: { token?: unknown; creation_path?: unknown } } | null)?.wrap_info;
   if (typeof wrap?.token !== 'string' || wrap.creation_path !== path) {
     throw new QuorateError('server-response', `${session.peer.name} did not return the ticket as a wrapped response`);
@@ -249,14 +250,14 @@ export async function issueTicket(login: TicketLogin, terms: TicketTerms): Promi
  */
 export async function endTickets(login: TicketLogin, ceremony: string): Promise<boolean> {
   const { session } = login;
-  const path = `sys/policies/acl/${policyName(ceremony)}`;
-  const found = await session.request('GET', path);
+  const [method, path] = apiCall('deleteAclPolicy', { name: policyName(ceremony) });
+  const found = await session.request(...apiCall('readAclPolicy', { name: policyName(ceremony) }));
   if (found.status !== 200) return false;
   await login.announce([path]);
-  await must(session, 'DELETE', path);
-  const roles = (await session.list('auth/token/roles'))
+  await must(session, method, path);
+  const roles = (await session.list(listPath('listTokenRoles')))
     .filter((role) => role.startsWith(`${policyName(ceremony)}-`))
-    .map((role) => `auth/token/roles/${role}`);
+    .map((role) => deletePath('removeTokenRole', { role_name: role }));
   await login.announce(roles);
   for (const role of roles) await must(session, 'DELETE', role);
   return true;

@@ -1,5 +1,6 @@
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { Secret } from '../../core/secret.ts';
+import { readPath } from '../../vault/api/commands.ts';
 import type { Reply, Session } from '../../vault/peer.ts';
 import { refusal } from '../../vault/refusal.ts';
 import type { Run } from '../kind.ts';
@@ -69,7 +70,7 @@ export function foreign(status?: AttemptStatus): QuorateError {
 }
 
 async function attemptPath(session: Session): Promise<string> {
-  return `${await session.peer.endpoint('generate-root')}/attempt`;
+  return readPath('readRootAttempt', { operation: await session.peer.endpoint('generate-root') });
 }
 
 function statusOf(session: Session, path: string, reply: Reply): AttemptStatus {

@@ -3,6 +3,7 @@ import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { Secret } from '../../core/secret.ts';
 import type { AskOptions } from '../asking.ts';
 import type { Run } from '../kind.ts';
+import { readPath } from '../../vault/api/commands.ts';
 import type { Session } from '../../vault/peer.ts';
 import { readLookup } from '../../vault/responses.ts';
 import { type Leadership, onLeader, START_AGAIN } from '../leadership.ts';
@@ -131,7 +132,7 @@ async function receive(run: Run, leadership: Leadership, encoded: string, otp: S
   const session = leadership.peer.session(token);
   token.wipe();
   try {
-    const { accessor, policies } = readLookup(session.peer.name, await session.read('auth/token/lookup-self'));
+    const { accessor, policies } = readLookup(session.peer.name, await session.read(readPath('tokenLookupSelf')));
     if (accessor === '' || !policies.includes('root')) {
       throw new QuorateError('server-response', 'the generated token does not have the root policy');
     }

@@ -1,4 +1,5 @@
 import { isUnanswered, QuorateError } from '../../core/errors.ts';
+import { apiCall, endpointPath, listPath } from '../../vault/api/commands.ts';
 import type { Session } from '../../vault/peer.ts';
 import type { Run } from '../kind.ts';
 import { payloadOf } from '../../vault/responses.ts';
@@ -19,7 +20,7 @@ export const ROOT_TOKENS = 'root-tokens';
 
 const AT_ONCE = 8;
 const BEFORE = 'root-tokens-before';
-const LOOK_UP = 'auth/token/lookup-accessor';
+const LOOK_UP = endpointPath('tokenLookupAccessor');
 
 /**
  * Every root token that lives, by LIST auth/token/accessors and a look at each.
@@ -41,7 +42,7 @@ export async function rootTokens(session: Session, signal?: AbortSignal): Promis
 
 /** By GET with `list=true`, which is the same to both servers: not everything on the way knows the method LIST. */
 async function listAccessors(session: Session): Promise<readonly string[]> {
-  const path = 'auth/token/accessors';
+  const path = listPath('tokenAccessors');
   const reply = await session.request('GET', path, undefined, { query: { list: 'true' } });
   const { keys } = payloadOf(reply);
   if (reply.status === 200 && Array.isArray(keys)) return keys.map(String);
@@ -56,7 +57,7 @@ async function listAccessors(session: Session): Promise<readonly string[]> {
 }
 
 async function lookUp(session: Session, accessor: string, signal?: AbortSignal): Promise<RootToken | undefined> {
-  const reply = await session.request('POST', LOOK_UP, { accessor }, { signal });
+  const reply = await session.request(...apiCall('tokenLookupAccessor'), { accessor }, { signal });
   if (reply.status === 403) {
     // An accessor without its token, left by a server that was stopped or lost its followers between writing the two:
     // `bad token`, or the same `permission denied` as for a login that may not look (OpenBao 2.7.2).
@@ -88,7 +89,7 @@ async function lookUp(session: Session, accessor: string, signal?: AbortSignal):
 
 /** Whether the server says that this login may look tokens up, whatever it answers for one of them. */
 async function mayLookUp(session: Session): Promise<boolean> {
-  const reply = await session.request('POST', 'sys/capabilities-self', { paths: [LOOK_UP] });
+  const reply = await session.request(...apiCall('capabilitiesSelf'), { paths: [LOOK_UP] });
   const list = reply.status === 200 ? payloadOf(reply)[LOOK_UP] : undefined;
   return Array.isArray(list) && (list.includes('root') || list.includes('update'));
 }
@@ -139,7 +140,7 @@ export function accessorsBefore(run: Pick<Run, 'events'>): ReadonlySet<string> |
 export async function revokeByAccessor(run: Run, session: Session, accessor: string): Promise<void> {
   let said = 'no response';
   try {
-    const reply = await session.request('POST', 'auth/token/revoke-accessor', { accessor });
+    const reply = await session.request(...apiCall('tokenRevokeAccessor'), { accessor });
     said = reply.status.toString();
   } catch (error) {
     if (!isUnanswered(error)) throw error;

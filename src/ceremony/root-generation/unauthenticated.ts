@@ -1,4 +1,5 @@
 import { assertFault, QuorateError } from '../../core/errors.ts';
+import { apiCall } from '../../vault/api/commands.ts';
 import { isOlderThan } from '../../vault/flavour.ts';
 import type { Peer, Session } from '../../vault/peer.ts';
 import type { Run } from '../kind.ts';
@@ -27,7 +28,7 @@ export async function findUnauthenticatedSession(
   active: Peer,
 ): Promise<Session | undefined> {
   const isAllowed = async (peer: Peer): Promise<boolean> =>
-    (await peer.session().request('GET', `${ENDPOINT}/attempt`, undefined, { signal })).status === 200;
+    (await peer.session().request(...apiCall('readRootGenerationStatus'), undefined, { signal })).status === 200;
   if (await isAllowed(active)) return openSession(active);
   for (const peer of cluster.peers.filter((one) => one !== active)) {
     if ((await isAllowed(peer).catch(assertFault)) === true) return openSession(peer);

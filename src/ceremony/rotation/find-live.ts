@@ -5,6 +5,7 @@ import { type Live, recordNoLiveSet, sameSinceLastCall } from './attempt.ts';
 import { shareDrill } from './drill.ts';
 import { mustBeUnderWay, newShares, type Plan } from './plan.ts';
 import { presentShares, type ShareSet } from '../quorum/share-set.ts';
+import { apiCall } from '../../vault/api/commands.ts';
 import { refusal } from '../../vault/refusal.ts';
 
 /*
@@ -155,7 +156,7 @@ export async function rotateAnew(run: Run, leadership: Leadership): Promise<'don
   if (path !== 'sys/rotate/root') return 'unknown call';
   // Several writes: an election amid them would leave the new root key partly written, and the peers seal themselves.
   await leadership.untilSteady(run);
-  const reply = await session.request('POST', path);
+  const reply = await session.request(...apiCall('rotateKey', { operation: path }));
   await run.record({
     event: 'request',
     peer: peer.name,

@@ -1,4 +1,5 @@
 import { QuorateError } from '../../core/errors.ts';
+import { apiCall, type ApiCall, readPath } from '../../vault/api/commands.ts';
 import type { Method, Reply, Session } from '../../vault/peer.ts';
 import { refusal } from '../../vault/refusal.ts';
 import { payloadOf } from '../../vault/responses.ts';
@@ -50,7 +51,7 @@ export class RotationOperation {
 
   /** @throws QuorateError `denied`, `sealed`, `server-error` (also where the seal has no such shares). */
   async status(): Promise<OperationStatus> {
-    return readStatus(await this.#must('GET', `${this.path}/init`));
+    return readStatus(await this.#must(...apiCall('readRotationStatus', { operation: this.path })));
   }
 
   /**
@@ -61,7 +62,7 @@ export class RotationOperation {
     const { shares, threshold, pgpKeys, backup, issuesNothing } = request;
     const issuing = issuesNothing === true ? {} : { pgp_keys: pgpKeys, backup, require_verification: true };
     const body = { secret_shares: shares, secret_threshold: threshold, ...issuing };
-    const path = `${this.path}/init`;
+    const path = readPath('readRotationStatus', { operation: this.path });
     const reply = await requestStart(this.session, path, body);
     if (isTaken(reply)) {
       throw new QuorateError('ceremony-locked', `another client has just started a key operation on ${this.peer}`, {
@@ -73,7 +74,7 @@ export class RotationOperation {
 
   /** As `cancelOperation`, its verification included; the old shares stay valid. */
   cancel(nonce: string): Promise<OperationStatus | undefined> {
-    return cancelOperation(this.session, `${this.path}/init`, nonce);
+    return cancelOperation(this.session, readPath('readRotationStatus', { operation: this.path }), nonce);
   }
 
   /** Whether it is the rotation with this nonce, and waits for its new shares. */
@@ -84,13 +85,13 @@ export class RotationOperation {
 
   /** The verification under way, or undefined where the server holds none. */
   verification(): Promise<OperationStatus | undefined> {
-    return lookAt(this.session, `${this.path}/verify`);
+    return lookAt(this.session, readPath('readVerificationStatus', { operation: this.path }));
   }
 
   /** Undefined where there is none. */
   async backup(): Promise<Backup | undefined> {
-    const path = this.#backupPath();
-    const reply = await this.session.request('GET', path);
+    const [method, path] = this.#backupCalls().read;
+    const reply = await this.session.request(method, path);
     const none = reply.errors.some((line) => line.includes('no backed-up keys'));
     if (reply.status === 404 || none) return undefined;
     if (reply.status !== 200) throw refusal(this.peer, `GET ${path}`, reply);
@@ -105,12 +106,15 @@ export class RotationOperation {
   }
 
   async deleteBackup(): Promise<void> {
-    await this.#must('DELETE', this.#backupPath());
+    await this.#must(...this.#backupCalls().delete);
   }
 
-  #backupPath(): string {
+  #backupCalls(): { readonly read: ApiCall<'GET'>; readonly delete: ApiCall<'DELETE'> } {
+    const at = { operation: this.path };
     // Vault has them beside the operation: sys/rekey/backup, sys/rekey/recovery-key-backup.
-    return this.path === 'sys/rekey-recovery-key' ? 'sys/rekey/recovery-key-backup' : `${this.path}/backup`;
+    return this.path === 'sys/rekey-recovery-key'
+      ? { read: apiCall('readRecoveryShareBackup'), delete: apiCall('deleteRecoveryShareBackup') }
+      : { read: apiCall('readShareBackup', at), delete: apiCall('deleteShareBackup', at) };
   }
 
   async #must(method: Method, path: string, body?: unknown): Promise<Reply> {

@@ -1,5 +1,6 @@
 import { isQuorateError } from '../../core/errors.ts';
 import { counted } from '../../core/layout.ts';
+import { apiCall, endpointPath } from '../../vault/api/commands.ts';
 import type { Session } from '../../vault/peer.ts';
 import type { PreflightRun } from '../kind.ts';
 import { clocksAgree, liveFindings, oneLeader, reachable, sameVersion, withinPolicy } from '../preflight.ts';
@@ -108,16 +109,16 @@ function rightsFor(
   const rules: PolicyRule[] = [
     [`${within}/init`, 'read', 'update', 'delete'],
     [`${within}/update`, 'update'],
-    ['sys/storage/raft/autopilot/state', 'read'],
+    [endpointPath('readAutopilotState'), 'read'],
     ...also,
   ];
   if (!takesEffect) return rules;
   const openbao = surveys.some(({ seal }) => seal?.flavour === 'openbao');
-  const backup = path === 'sys/rekey-recovery-key' ? 'sys/rekey/recovery-key-backup' : `${within}/backup`;
+  const backup = path === 'sys/rekey-recovery-key' ? endpointPath('readRecoveryShareBackup') : `${within}/backup`;
   if (shares === undefined) {
     rules.push([`${within}/verify`, 'read', 'update', 'delete'], [backup, 'read', 'delete']);
   }
-  rules.push(['sys/storage/raft/snapshot', 'read']);
+  rules.push([endpointPath('downloadSnapshot'), 'read']);
   // The last repair of a partial write.
   if (openbao && path === 'sys/rotate/root') rules.push([within, 'update', 'sudo']);
   // The cold proof.
@@ -128,7 +129,7 @@ function rightsFor(
 /** What the token may do, as the server itself says. */
 async function rights(session: Session, wanted: readonly PolicyRule[]): Promise<Finding[]> {
   const body = { paths: wanted.map(([path]) => path) };
-  const reply = await session.inNamespace('').request('POST', 'sys/capabilities-self', body);
+  const reply = await session.inNamespace('').request(...apiCall('capabilitiesSelf'), body);
   const has = payloadOf(reply);
   if (reply.status !== 200) {
     const finding = `cannot check the token's capabilities (status ${reply.status})`;
@@ -143,7 +144,7 @@ async function rights(session: Session, wanted: readonly PolicyRule[]): Promise<
 
 /** That this is answered at all shows that an audit device took the entry: with a broken one every call fails. */
 async function audit(session: Session): Promise<Finding[]> {
-  const reply = await session.inNamespace('').request('GET', 'sys/audit');
+  const reply = await session.inNamespace('').request(...apiCall('audits'));
   const devices = reply.status === 200 ? Object.keys(payloadOf(reply)).filter((name) => name.endsWith('/')) : [];
   if (devices.length > 0) {
     return [passed('audit', `working audit devices: ${devices.join(', ')}`)];

@@ -1,4 +1,5 @@
 import { randomUUID } from 'node:crypto';
+import { apiCall } from '../../vault/api/commands.ts';
 import type { Session } from '../../vault/peer.ts';
 import { failed, type Finding, notice, passed } from '../findings.ts';
 
@@ -21,9 +22,7 @@ export async function trySealEncryption(session: Session): Promise<SealTrial> {
   // The first request of a joining peer. Vault caches the encrypted challenge by id, and would answer a known id
   // without its seal (2.0.1).
   const body = { server_id: `quorate-${randomUUID()}` };
-  const { status, errors } = await session
-    .inNamespace('')
-    .request('POST', 'sys/storage/raft/bootstrap/challenge', body);
+  const { status, errors } = await session.inNamespace('').request(...apiCall('raftBootstrapChallenge'), body);
   if (status === 200) return { result: 'encrypts' };
   return { result: status === 500 ? 'fails' : 'unknown', why: errors.join('; ') || `status ${status}` };
 }

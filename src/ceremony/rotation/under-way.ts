@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { assertFault, type ErrorCode, isQuorateError, QuorateError } from '../../core/errors.ts';
+import { apiCall, endpointPath, readPath } from '../../vault/api/commands.ts';
 import type { Peer, Session } from '../../vault/peer.ts';
 import { knowsNoLeader, refusal } from '../../vault/refusal.ts';
 import type { Run } from '../kind.ts';
@@ -32,13 +33,13 @@ export interface Look {
 }
 
 const KINDS = [
-  { purpose: 'rotate-root-key', what: 'a root key rotation', part: 'init' },
-  { purpose: 'rotate-recovery-key', what: 'a recovery key rotation', part: 'init' },
-  { purpose: 'generate-root', what: 'a root token generation', part: 'attempt' },
+  { purpose: 'rotate-root-key', what: 'a root key rotation', command: 'readRotationStatus' },
+  { purpose: 'rotate-recovery-key', what: 'a recovery key rotation', command: 'readRotationStatus' },
+  { purpose: 'generate-root', what: 'a root token generation', command: 'readRootAttempt' },
 ] as const;
 
 /** The old paths, which are a second, independent state machine where an OpenBao listener enables them. */
-const LEGACY = [{ path: 'sys/rekey/init', what: 'a legacy rekey' }] as const;
+const LEGACY = [{ path: endpointPath('readRekeyStatus'), what: 'a legacy rekey' }] as const;
 
 /**
  * Asks every peer what it holds. Each peer's rotations are its own: one that stepped down keeps them in its memory,
@@ -140,9 +141,9 @@ async function held(session: Session, hasNewLeader: boolean): Promise<readonly U
 async function ask(session: Session, legacy: boolean): Promise<readonly UnderWay[]> {
   const { peer } = session;
   const questions: { path: string; what: string; optional: boolean }[] = [];
-  for (const { purpose, what, part } of KINDS) {
+  for (const { purpose, what, command } of KINDS) {
     questions.push({
-      path: `${await peer.endpoint(purpose)}/${part}`,
+      path: readPath(command, { operation: await peer.endpoint(purpose) }),
       what,
       optional: purpose === 'rotate-recovery-key',
     });
@@ -164,7 +165,7 @@ async function ask(session: Session, legacy: boolean): Promise<readonly UnderWay
  * `unknown` (OpenBao 2.7.2).
  */
 async function answersForItself(session: Session): Promise<boolean> {
-  const health = await session.inNamespace('').request('GET', 'sys/health', undefined, { timeout: LOOK_TIMEOUT });
+  const health = await session.inNamespace('').request(...apiCall('health'), undefined, { timeout: LOOK_TIMEOUT });
   return payloadOf(health)['replication_performance_mode'] !== 'unknown';
 }
 

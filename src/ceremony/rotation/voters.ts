@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import * as v from 'valibot';
 import { counted } from '../../core/layout.ts';
+import { apiCall } from '../../vault/api/commands.ts';
 import type { Session } from '../../vault/peer.ts';
 import { refusal } from '../../vault/refusal.ts';
 import type { Run } from '../kind.ts';
@@ -74,8 +75,8 @@ export async function votersHealthy(
 }
 
 async function readState(run: Pick<Run, 'signal'>, session: Session): Promise<Autopilot | Finding> {
-  const path = 'sys/storage/raft/autopilot/state';
-  const reply = await session.inNamespace('').request('GET', path, undefined, { signal: run.signal });
+  const [method, path] = apiCall('readAutopilotState');
+  const reply = await session.inNamespace('').request(method, path, undefined, { signal: run.signal });
   const parsed = v.safeParse(autopilot, payloadOf(reply));
   if (reply.status === 200 && parsed.success) return parsed.output;
   return failed(

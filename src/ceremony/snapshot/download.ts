@@ -2,11 +2,12 @@ import { PassThrough } from 'node:stream';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { fileError } from '../../core/files/file-faults.ts';
 import { fillExclusive } from '../../core/files/files.ts';
+import { endpointPath, readPath } from '../../vault/api/commands.ts';
 import type { Session } from '../../vault/peer.ts';
 import { MEND_SEAL, trySealEncryption } from '../rotation/seal-encrypts.ts';
 import { inspectSnapshot, readChunks, type SnapshotFacts } from './inspect.ts';
 
-export const SNAPSHOT_PATH = 'sys/storage/raft/snapshot';
+export const SNAPSHOT_PATH = endpointPath('downloadSnapshot');
 
 /**
  * Streams a snapshot into a new file, and has `check` read the file back. The file is removed if either fails.
@@ -24,7 +25,7 @@ export function downloadSnapshot<T>(
         throw fileError(path, error);
       });
     };
-    const received = await session.inNamespace('').download(SNAPSHOT_PATH, sink, { signal });
+    const received = await session.inNamespace('').download(readPath('downloadSnapshot'), sink, { signal });
     const checked = await check(readChunks(path)).catch((error: unknown) => explainCutOff(session, error));
     return { ...received, checked };
   });
@@ -45,7 +46,7 @@ export async function inspectLiveSnapshot(session: Session, signal: AbortSignal)
   const [received, inspected] = await Promise.allSettled([
     session
       .inNamespace('')
-      .download(SNAPSHOT_PATH, sink, { signal })
+      .download(readPath('downloadSnapshot'), sink, { signal })
       .finally(() => pipe.end()),
     inspectSnapshot(pipe, 'the snapshot'),
   ]);

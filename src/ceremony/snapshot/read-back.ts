@@ -1,4 +1,5 @@
 import { assertFault, type QuorateError } from '../../core/errors.ts';
+import { readPath } from '../../vault/api/commands.ts';
 import type { Session } from '../../vault/peer.ts';
 import { readArchive } from './archive.ts';
 import type { StorageEntry } from './entries.ts';
@@ -61,7 +62,8 @@ async function read(session: Session, key: string, signal: AbortSignal): Promise
   };
   try {
     // Without `compressed=false`, a value that happens to start like a compressed one would fail.
-    await session.download(`sys/raw/${key}`, discard, { signal, query: { compressed: 'false', encoding: 'base64' } });
+    const path = readPath('readRawEntry', { key });
+    await session.download(path, discard, { signal, query: { compressed: 'false', encoding: 'base64' } });
     return undefined;
   } catch (error) {
     assertFault(error);

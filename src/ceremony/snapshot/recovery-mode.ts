@@ -1,5 +1,6 @@
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import type { Secret } from '../../core/secret.ts';
+import { apiCall, type ApiCall } from '../../vault/api/commands.ts';
 import { FLAVOUR_NAMES, type Flavour } from '../../vault/flavour.ts';
 import type { Peer, Session } from '../../vault/peer.ts';
 import { payloadOf } from '../../vault/responses.ts';
@@ -25,8 +26,6 @@ import { FORCE_RESTORE_PATH, uploadSnapshot } from './upload.ts';
  * audit log and dials its peers. So the snapshot is loaded under a throwaway Shamir seal, which cannot decrypt it, and
  * is only ever decrypted in recovery mode, where a server starts no engine, no audit device and no cluster listener.
  */
-
-const GENERATE = 'sys/generate-recovery-token';
 
 export interface OpenRequest {
   readonly snapshot: SnapshotFile;
@@ -88,16 +87,15 @@ async function load(run: Run, server: TemporaryServer, snapshot: SnapshotFile): 
 
 async function generateRecoveryToken({ signal }: Run, peer: Peer, held: HeldShares): Promise<Secret> {
   const session = peer.session();
-  const attempt = async (method: 'GET' | 'PUT', body?: unknown): ReturnType<Session['request']> => {
-    const path = `${GENERATE}/attempt`;
-    return success(peer.name, method, path, await session.request(method, path, body, { signal }));
-  };
-  const otp = makeOtp(Number(payloadOf(await attempt('GET'))['otp_length']));
+  const attempt = async ([method, path]: ApiCall, body?: unknown): ReturnType<Session['request']> =>
+    success(peer.name, method, path, await session.request(method, path, body, { signal }));
+  const otp = makeOtp(Number(payloadOf(await attempt(apiCall('readRecoveryTokenAttempt')))['otp_length']));
   try {
-    const { nonce } = readStatus(await attempt('PUT', { otp }));
+    const { nonce } = readStatus(await attempt(apiCall('startRecoveryTokenAttempt'), { otp }));
     for (const { share } of held.list) {
       const key = shareText(share);
-      const reply = await session.request('PUT', `${GENERATE}/update`, { key, nonce }, { signal }).finally(() => {
+      const [method, path] = apiCall('submitRecoveryTokenShare');
+      const reply = await session.request(method, path, { key, nonce }, { signal }).finally(() => {
         key.wipe();
       });
       const sealFailure = findSealFailure(peer.name, reply);

@@ -1,12 +1,13 @@
 import { stat } from 'node:fs/promises';
 import { QuorateError } from '../../core/errors.ts';
 import { fileError } from '../../core/files/file-faults.ts';
+import { endpointPath } from '../../vault/api/commands.ts';
 import type { Session } from '../../vault/peer.ts';
 import type { Run } from '../kind.ts';
 import { readChunks } from './inspect.ts';
 
 /** Restores a snapshot that the server's current seal cannot verify. */
-export const FORCE_RESTORE_PATH = 'sys/storage/raft/snapshot-force';
+export const FORCE_RESTORE_PATH = endpointPath('forceRestoreSnapshot');
 
 /** The default `http_read_timeout` of both servers is 30 s. A client that is cut off may not get to read why. */
 const NEAR_READ_TIMEOUT_MS = 25_000;

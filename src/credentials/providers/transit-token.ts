@@ -1,5 +1,6 @@
 import { QuorateError } from '../../core/errors.ts';
 import { Secret } from '../../core/secret.ts';
+import { apiCall } from '../../vault/api/commands.ts';
 import type { CallOptions, ClusterSession, Reply } from '../../vault/peer.ts';
 import { refusal } from '../../vault/refusal.ts';
 import { readAuth } from '../../vault/responses.ts';
@@ -61,9 +62,9 @@ export async function createKeyToken(
   options: CallOptions,
 ): Promise<KeyToken> {
   const role = keyRole(mount, key);
-  const path = `auth/token/create/${role}`;
+  const [method, path] = apiCall('tokenCreateRole', { role_name: role });
   const body = { ttl: INITIAL_TTL, display_name: 'quorate-exec' };
-  const reply = await parent.request('POST', path, body, { ...options, repeatable: true });
+  const reply = await parent.request(method, path, body, { ...options, repeatable: true });
   if (reply.status !== 200) throw refusal('the server', `POST ${path}`, reply, explainRefusal(reply, path));
   const auth = readAuth(reply.body);
   if (auth === undefined) throw new QuorateError('server-response', `the response from ${path} contains no token`);

@@ -2,6 +2,7 @@ import { showDuration } from '../../core/duration.ts';
 import { fault, type Finding, ok, warning, namedCheck } from '../../core/finding.ts';
 import { counted } from '../../core/layout.ts';
 import { isQuorateError } from '../../core/errors.ts';
+import { apiCall } from '../../vault/api/commands.ts';
 import type { CallOptions } from '../../vault/peer.ts';
 import type { ListedLease } from '../lease.ts';
 import type { Caller } from '../caller.ts';
@@ -112,7 +113,7 @@ export async function ownLife(caller: Caller, wanted: number, options: CallOptio
     if (ttl === 0) return { name: undefined, seconds: Infinity };
     if (ttl >= wanted || data['renewable'] !== true) return { name: undefined, seconds: ttl };
     const body = { increment: `${Math.ceil(wanted)}s` };
-    const reply = await caller.request('POST', 'auth/token/renew-self', body, { ...options, repeatable: true });
+    const reply = await caller.request(...apiCall('tokenRenewSelf'), body, { ...options, repeatable: true });
     const { lease_duration: renewed = ttl } = partOf(reply, 'auth');
     return { name: undefined, seconds: reply.status === 200 ? Number(renewed) : ttl };
   } catch (error) {

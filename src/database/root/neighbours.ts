@@ -1,5 +1,6 @@
 import { lookup } from 'node:dns/promises';
 import { isIP } from 'node:net';
+import { apiCall } from '../../vault/api/commands.ts';
 import { isLoopbackHost } from '../../vault/address.ts';
 import { QuorateError } from '../../core/errors.ts';
 import type { CallOptions } from '../../vault/peer.ts';
@@ -40,7 +41,7 @@ export async function findNeighbours(
     return undefined;
   };
   // The second way shows those mounts alone that the login has a part in: the others stay unseen.
-  const mounts = (await read('GET', 'sys/mounts')) ?? (await read('GET', 'sys/internal/ui/mounts'))?.['secret'];
+  const mounts = (await read(...apiCall('mounts'))) ?? (await read(...apiCall('readVisibleMounts')))?.['secret'];
   const engines = Object.entries(mounts ?? {}).flatMap(([path, about]) =>
     (about as Members | null)?.['type'] === 'database' ? [path.replace(/\/$/, '')] : [],
   );
@@ -55,7 +56,7 @@ export async function findNeighbours(
     }
   }
   // Each has engines of its own, which a login of this one does not see.
-  const namespaces = keysIn(await caller.request('LIST', 'sys/namespaces', undefined, options));
+  const namespaces = keysIn(await caller.request(...apiCall('listNamespaces'), undefined, options));
   unseen.push(...namespaces.map((one) => `the namespace ${one}`));
   return { found, unseen };
 }

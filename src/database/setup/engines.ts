@@ -1,5 +1,6 @@
 import { defined } from '../../core/defined.ts';
 import { QuorateError } from '../../core/errors.ts';
+import { apiCall } from '../../vault/api/commands.ts';
 import type { Session } from '../../vault/peer.ts';
 import { type DatabaseTarget, PORTS } from '../drivers/database.ts';
 import type { SetupEngine } from './engine.ts';
@@ -46,9 +47,8 @@ const HINTS: Readonly<Partial<Record<SetupConnection['engine'], string>>> = {
  */
 export async function checkPlugin(session: Session, { connection }: Setup, signal: AbortSignal): Promise<void> {
   const { plugin_name: name } = engineOf(connection).connectionData(connection, undefined);
-  const { status } = await session.request('GET', `sys/plugins/catalog/database/${String(name)}`, undefined, {
-    signal,
-  });
+  const call = apiCall('readPlugin', { type: 'database', name: String(name) });
+  const { status } = await session.request(...call, undefined, { signal });
   if (status !== 404) return;
   const { engine } = connection;
   throw new QuorateError(

@@ -1,3 +1,4 @@
+import { listPath, readPath } from '../../vault/api/commands.ts';
 import type { Session } from '../../vault/peer.ts';
 import type { Members } from '../../vault/responses.ts';
 import { type Leftover, loginsLeft } from '../../vault/setup/leftovers.ts';
@@ -28,7 +29,8 @@ export async function findLeftovers(session: Session, setup: Setup, signal: Abor
     if (live?.['db_name'] === connection.name) {
       roles.push({ path: `${mount}/roles/${role}`, lines: [`- db_name: ${connection.name}`] });
     }
-    for (const path of [`auth/token/roles/${tokenRoleFor(role)}`, `sys/policies/acl/${leasePolicy(role)}`]) {
+    const tokenRole = readPath('getTokenRole', { role_name: tokenRoleFor(role) });
+    for (const path of [tokenRole, readPath('readAclPolicy', { name: leasePolicy(role) })]) {
       if ((await session.read(path, { signal })) !== null) roles.push({ path, lines: [] });
     }
     roles.push({ path: `sys/policies/acl/${loginPolicy(role)}`, lines: [] });
@@ -38,10 +40,10 @@ export async function findLeftovers(session: Session, setup: Setup, signal: Abor
 
 async function rolesMade(session: Session, setup: Setup, signal: AbortSignal): Promise<readonly string[]> {
   const made: string[] = [];
-  for (const name of await session.list('sys/policies/acl', { signal })) {
+  for (const name of await session.list(listPath('listAclPolicies'), { signal })) {
     const role = roleOfLogin(name);
     if (role === undefined) continue;
-    const live = (await session.read(`sys/policies/acl/${name}`, { signal })) as Members | null;
+    const live = (await session.read(readPath('readAclPolicy', { name }), { signal })) as Members | null;
     const text = String(live?.['policy']);
     const names = (path: string): boolean => text.includes(`path "${path}"`);
     if (names(`${setup.mount}/creds/${role}`) && names(`${setup.mount}/config/${setup.connection.name}`)) {

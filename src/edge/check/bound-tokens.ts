@@ -4,6 +4,7 @@ import { assertFault, QuorateError } from '../../core/errors.ts';
 import { fault, type Finding, ok, warning } from '../../core/finding.ts';
 import { retry } from '../../core/retry.ts';
 import { Secret } from '../../core/secret.ts';
+import { apiCall, readPath, writePath } from '../../vault/api/commands.ts';
 import type { Reply } from '../../vault/peer.ts';
 import { readAuth } from '../../vault/responses.ts';
 import { serverCli } from '../../vault/server-cli.ts';
@@ -33,9 +34,9 @@ export const CAPABILITIES_HINT =
 export async function checkBoundTokens(context: CheckContext, routes: readonly Route[]): Promise<Report> {
   const { ownAddress, auditLogs, send } = context;
   const name = `quorate-edge-check-${randomBytes(4).toString('hex')}`;
-  const rolePath = `auth/token/roles/${name}`;
-  const quotaPath = `sys/quotas/rate-limit/${name}`;
-  const createPath = `auth/token/create/${name}`;
+  const rolePath = writePath('addTokenRole', { role_name: name });
+  const quotaPath = writePath('writeRateLimitQuota', { name });
+  const createPath = writePath('tokenCreateRole', { role_name: name });
   const tokens: { readonly token: Secret; readonly accessor: string }[] = [];
   const write = async (path: string, body: unknown): Promise<void> => {
     const reply = await send('POST', path, body);
@@ -75,10 +76,11 @@ export async function checkBoundTokens(context: CheckContext, routes: readonly R
     // The token for another address cannot revoke itself. If this fails, both expire after a minute.
     for (const { token, accessor } of tokens) {
       token.wipe();
-      await send('POST', 'auth/token/revoke-accessor', { accessor }).catch(() => undefined);
+      await send(...apiCall('tokenRevokeAccessor'), { accessor }).catch(() => undefined);
     }
-    for (const path of [quotaPath, rolePath]) {
-      const reply = await send('DELETE', path).catch(() => undefined);
+    const deletions = [apiCall('deleteRateLimitQuota', { name }), apiCall('removeTokenRole', { role_name: name })];
+    for (const [method, path] of deletions) {
+      const reply = await send(method, path).catch(() => undefined);
       if (reply === undefined || reply.status >= 300) {
         findings.push(warning('remains', `could not confirm that ${path} was deleted`, `${serverCli()} delete ${path}`));
       }
@@ -152,7 +154,7 @@ async function checkAddresses(
 
 /** Where HAProxy terminates TLS, the request claims to come from the foreign address. The servers must not believe it. */
 const lookUpToken = ({ client, terminatesTls }: Route, token: Secret): Promise<Reply | QuorateError> =>
-  client.send('auth/token/lookup-self', {
+  client.send(readPath('tokenLookupSelf'), {
     token,
     headers: terminatesTls ? { 'X-Forwarded-For': FOREIGN_ADDRESS } : {},
   });

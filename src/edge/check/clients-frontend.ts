@@ -2,6 +2,7 @@ import { defined } from '../../core/defined.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { fault, type Finding, ok } from '../../core/finding.ts';
 import { counted } from '../../core/layout.ts';
+import { readPath } from '../../vault/api/commands.ts';
 import { EDGE_ERRORS } from '../../vault/edge-refusal.ts';
 import type { Peer, Reply } from '../../vault/peer.ts';
 import { cliVariable } from '../../vault/server-cli.ts';
@@ -48,7 +49,7 @@ export async function checkClientsFrontend(context: CheckContext, active: Peer):
     ...defined({ ca, authorities, namespace }),
     ...files,
   });
-  const first = await client.send('sys/health');
+  const first = await client.send(readPath('health'));
   if (first instanceof QuorateError) {
     if (first.code.startsWith('file-') || first.code === 'usage') throw first;
     if (isFromLogin) {
@@ -148,7 +149,7 @@ async function checkRefusedPaths(
 /** A server rejects a header that it cannot decode, so this request succeeds only if the header does not reach it. */
 async function checkCertificateHeader(client: FrontendClient): Promise<Finding> {
   const about = CERTIFICATE_HEADER_CHECK;
-  const reply = await client.send('sys/leader', { headers: { 'Client-Cert': ':!:' } });
+  const reply = await client.send(readPath('leader'), { headers: { 'Client-Cert': ':!:' } });
   return hasStatus(reply, 200)
     ? ok(about, 'the servers ignore a Client-Cert header that the client sets')
     : fault(

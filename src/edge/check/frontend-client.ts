@@ -1,5 +1,6 @@
 import { assertFault, QuorateError } from '../../core/errors.ts';
 import type { Secret } from '../../core/secret.ts';
+import { readPath } from '../../vault/api/commands.ts';
 import { isRecord } from '../../vault/fields.ts';
 import type { Reply } from '../../vault/peer.ts';
 import { readLeader } from '../../vault/responses.ts';
@@ -77,7 +78,7 @@ export class FrontendClient {
 
   /** Asks `sys/leader`, which a standby answers without forwarding. @returns the reason if no server answered. */
   async identify(): Promise<Responder | string> {
-    const reply = await this.send('sys/leader');
+    const reply = await this.send(readPath('leader'));
     if (reply instanceof QuorateError || reply.status !== 200) return describeReply(reply);
     try {
       return { peer: reply.peer, isActive: readLeader(this.name, reply.body).isSelf };

@@ -1,5 +1,6 @@
 import { sameField } from '../../core/documents/difference.ts';
 import { fault, type Finding, ok, warning, type CheckId } from '../../core/finding.ts';
+import { apiCall, endpointPath } from '../../vault/api/commands.ts';
 import { keysIn, type Members, payloadOf } from '../../vault/responses.ts';
 import { cleanText } from '../../vault/wording.ts';
 import { trimStar } from '../allowlist.ts';
@@ -12,7 +13,7 @@ const OTHER_QUOTAS_CHECK = { code: 'other-quotas', subject: 'other quotas' };
 const RATE_LIMIT_CHECK = { code: 'rate-limit', subject: 'rate limit' };
 const HEALTH_CHECKS_CHECK = { code: 'health-checks', subject: 'health checks' };
 
-const QUOTAS_PATH = 'sys/quotas/rate-limit';
+const QUOTAS_PATH = endpointPath('listRateLimitQuotas');
 const PLAN_HINT = 'Apply the quotas.yaml that quorate deploy haproxy generates.';
 
 /** Checks that the servers have the quotas of `quorate deploy haproxy`, and do not count health checks. */
@@ -32,7 +33,7 @@ export async function checkQuotas({ edge, send }: CheckContext): Promise<Report>
         isConfig ? checkExemptions(about, payloadOf(reply), limited) : checkQuota(about, data, payloadOf(reply)),
       );
   }
-  const list = await send('LIST', QUOTAS_PATH);
+  const list = await send(...apiCall('listRateLimitQuotas'));
   const others = keysIn(list).filter((name) => !writes.some(({ path }) => path === `${QUOTAS_PATH}/${name}`));
   if (others.length > 0) {
     const hint = 'Compare their rates with quotas.yaml, or delete them.';

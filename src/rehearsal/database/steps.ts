@@ -1,6 +1,7 @@
 import { join } from 'node:path';
 import { QuorateError } from '../../core/errors.ts';
 import { readSecretFile, writeExclusive } from '../../core/files/files.ts';
+import { apiCall, writePath } from '../../vault/api/commands.ts';
 import { connectPeer } from '../../vault/connect.ts';
 import { payloadOf } from '../../vault/responses.ts';
 import type { ThrowawayCluster } from '../cluster.ts';
@@ -113,10 +114,10 @@ async function issueSecretId({ folder, peers, caFile }: ThrowawayCluster, file: 
   const peer = connectPeer({ name: folder, address: peers[0]?.address ?? '', ca: caFile });
   const session = peer.session(token);
   try {
-    const path = `auth/approle/role/${APPROLE}`;
+    const role = { mount_point: 'approle', role_name: APPROLE };
     // The default is a UUID, which would make the job's command too long for one line.
-    await session.write(`${path}/role-id`, { role_id: APPROLE });
-    const secretId = payloadOf(await session.request('POST', `${path}/secret-id`, {}))['secret_id'];
+    await session.write(writePath('updateApproleRoleId', role), { role_id: APPROLE });
+    const secretId = payloadOf(await session.request(...apiCall('getApproleRoleSecret', role), {}))['secret_id'];
     if (typeof secretId !== 'string') throw new QuorateError('server-response', 'the server issued no secret ID');
     await writeExclusive(file, secretId);
   } finally {

@@ -2,6 +2,7 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { QuorateError } from '../../core/errors.ts';
 import { writeExclusive } from '../../core/files/files.ts';
+import { apiCall } from '../../vault/api/commands.ts';
 import { connectPeer } from '../../vault/connect.ts';
 import { partOf } from '../../vault/responses.ts';
 import { startCluster, type ThrowawayCluster } from '../cluster.ts';
@@ -26,7 +27,7 @@ export async function startUnsealedServer(
     // The scenario writes its own quorate.yaml, and a second file would mislead.
     await rm(cluster.configFile);
     const session = await openSinglePeer(peer, signal);
-    const created = await session.request('POST', 'auth/token/create-orphan', { policies: ['root'] });
+    const created = await session.request(...apiCall('tokenCreateOrphan'), { policies: ['root'] });
     session.close();
     const token = partOf(created, 'auth')['client_token'];
     if (typeof token !== 'string') throw new QuorateError('server-response', 'the temporary server issued no token');

@@ -2,6 +2,7 @@ import { defined } from '../../core/defined.ts';
 import { looksSecret } from '../../core/secret-shapes.ts';
 import type { CallOptions, Session } from '../peer.ts';
 import { payloadOf } from '../responses.ts';
+import { apiCall } from '../api/commands.ts';
 
 /** A record without HMACs can never be tied to the logs, which is worth this wait on a busy server. */
 export const HASH_TIMEOUT_MS = 10_000;
@@ -24,13 +25,13 @@ export async function askAuditHashes(
   options: CallOptions = { timeout: HASH_TIMEOUT_MS },
 ): Promise<AuditHashes> {
   const root = session.inNamespace('');
-  const listed = await root.request('GET', 'sys/audit', undefined, options);
+  const listed = await root.request(...apiCall('audits'), undefined, options);
   if (listed.status !== 200) return { hashes: {}, missing: listed.status === 403 ? 'denied' : 'no answer' };
   const devices = Object.keys(payloadOf(listed)).map((name) => name.replace(/\/$/, ''));
   const hashes: Record<string, string> = {};
   let missing: AuditHashes['missing'] = devices.length === 0 ? 'no audit device' : undefined;
   for (const [index, device] of devices.entries()) {
-    const reply = await root.request('POST', `sys/audit-hash/${device}`, { input: text }, options);
+    const reply = await root.request(...apiCall('auditHash', { device }), { input: text }, options);
     const { hash } = payloadOf(reply);
     // A record takes no name that looks like a secret.
     const name = looksSecret(device) ? `device ${index + 1}` : device;

@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto';
 import type { AuthOf } from '../../config/logins.ts';
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
 import { readSecretFile } from '../../core/files/files.ts';
+import { writePath } from '../api/commands.ts';
 import type { CallOptions, Peer } from '../peer.ts';
 import type { Secret } from '../../core/secret.ts';
 import type { LoginMethod, Surroundings } from './method.ts';
@@ -29,7 +30,8 @@ export const withAppRole: LoginMethod<'approle'> = async (peer, auth, surroundin
   }
   try {
     const body = { role_id: auth['role-id'], secret_id: secretId };
-    return await loginAt(peer, `auth/${auth.mount}/login`, body, options, understand(peer, auth.mount));
+    const path = writePath('approleLogin', { mount_point: auth.mount });
+    return await loginAt(peer, path, body, options, understand(peer, auth.mount));
   } catch (error) {
     if (isQuorateError(error, 'denied')) {
       forget(auth, surroundings);

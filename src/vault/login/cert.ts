@@ -3,6 +3,7 @@ import { defined } from '../../core/defined.ts';
 import type { AuthOf } from '../../config/logins.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { readCertificates } from '../../core/certificates.ts';
+import { writePath } from '../api/commands.ts';
 import type { Peer, Reply } from '../peer.ts';
 import type { LoginMethod } from './method.ts';
 import { loginAt, type Understand } from './outcome.ts';
@@ -13,7 +14,8 @@ import { loginAt, type Understand } from './outcome.ts';
  */
 export const withCertificate: LoginMethod<'cert'> = async (peer, auth, _surroundings, options) => {
   const body = defined({ name: auth.role });
-  return loginAt(peer, `auth/${auth.mount}/login`, body, options, understandCertificate(peer, auth));
+  const path = writePath('certLoginAtMount', { mount_point: auth.mount });
+  return loginAt(peer, path, body, options, understandCertificate(peer, auth));
 };
 
 /** Whether a server refused a login as the connection showed no certificate. Texts of OpenBao 2.7.2 and Vault 1.14.0. */

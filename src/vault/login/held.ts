@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { apiCall, endpointPath } from '../api/commands.ts';
 import { isUnknownToken, refusal } from '../refusal.ts';
 import type { Peer, Session } from '../peer.ts';
 import { tryRevokeSelf } from '../tokens.ts';
@@ -8,7 +9,7 @@ import type { Login } from './outcome.ts';
 /** A token that was made on the leader reaches its standbys a moment later. */
 const REPLICATION = 3000;
 const POLL = 200;
-const LOOK = 'auth/token/lookup-self';
+const LOOK = endpointPath('tokenLookupSelf');
 
 /**
  * A login that is made once, with the first call, and serves every peer of the cluster: a secret id that is good for
@@ -79,7 +80,7 @@ async function knows(session: Session): Promise<boolean> {
   const deadline = Date.now() + REPLICATION;
   for (;;) {
     try {
-      const look = await session.request('GET', LOOK);
+      const look = await session.request(...apiCall('tokenLookupSelf'));
       if (look.status === 200) return true;
       if (look.status !== 403) throw refusal(session.peer.name, `GET ${LOOK}`, look);
       if (!isUnknownToken(look)) return true;

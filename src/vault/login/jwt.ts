@@ -2,6 +2,7 @@ import type { AuthOf } from '../../config/logins.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { readBounded, readSecretFile } from '../../core/files/files.ts';
 import { Secret } from '../../core/secret.ts';
+import { writePath } from '../api/commands.ts';
 import type { CallOptions, Peer } from '../peer.ts';
 import type { LoginMethod, Surroundings } from './method.ts';
 import { type Login, loginAt } from './outcome.ts';
@@ -31,7 +32,7 @@ async function show(
 ): Promise<Login> {
   try {
     const refused = understandToken({ peer, mount, role, token: jwt, options, reviewed: method === 'kubernetes' });
-    return await loginAt(peer, `auth/${mount}/login`, { role, jwt }, options, refused);
+    return await loginAt(peer, writePath('jwtLogin', { mount_point: mount }), { role, jwt }, options, refused);
   } finally {
     jwt.wipe();
   }

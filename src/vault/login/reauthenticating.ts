@@ -1,3 +1,4 @@
+import { apiCall } from '../api/commands.ts';
 import { isUnknownToken } from '../refusal.ts';
 import type { CallOptions, Method, Reply, Session } from '../peer.ts';
 import { callsOf } from '../session.ts';
@@ -47,7 +48,7 @@ export function reauthenticatingSession(session: Session, logIn: () => Promise<S
       sessions.send((login) => enter(login).request(method, path, body, options));
     /** A stream can be sent only once, so the token is checked first. */
     const checked = async ({ signal }: CallOptions = {}): Promise<Session> => {
-      await request('GET', 'auth/token/lookup-self', undefined, { signal });
+      await request(...apiCall('tokenLookupSelf'), undefined, { signal });
       return enter(sessions.current);
     };
     return {

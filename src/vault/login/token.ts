@@ -1,4 +1,5 @@
 import { join, resolve } from 'node:path';
+import { readPath } from '../api/commands.ts';
 import { type Environment, readPathVariable, readVariable } from '../environment.ts';
 import { assertFault, isQuorateError, QuorateError } from '../../core/errors.ts';
 import { readSecretFile } from '../../core/files/files.ts';
@@ -51,7 +52,7 @@ async function loginWithToken(peer: Peer, token: Secret, options: CallOptions, u
     const session = peer.session(token);
     if (unchecked) return { session, accessor: undefined, policies: [], own: false };
     try {
-      const data = await session.read('auth/token/lookup-self', options);
+      const data = await session.read(readPath('tokenLookupSelf'), options);
       const { accessor, policies } = readLookup(peer.name, data);
       return { session, accessor: accessor || undefined, policies, own: false };
     } catch (error) {

@@ -1,6 +1,7 @@
 import type { AuthOf } from '../../config/logins.ts';
 import { QuorateError } from '../../core/errors.ts';
 import { readSecretFile } from '../../core/files/files.ts';
+import { writePath } from '../api/commands.ts';
 import type { LoginMethod } from './method.ts';
 import { loginAt } from './outcome.ts';
 import type { Secret } from '../../core/secret.ts';
@@ -9,7 +10,8 @@ import type { Secret } from '../../core/secret.ts';
 export const withUserpass: LoginMethod<'userpass'> = async (peer, auth, { password: ask }, options) => {
   const password = await passwordFor(auth, ask);
   try {
-    return await loginAt(peer, `auth/${auth.mount}/login/${auth.username}`, { password }, options);
+    const path = writePath('userpassLogin', { mount_point: auth.mount, username: auth.username });
+    return await loginAt(peer, path, { password }, options);
   } finally {
     password.wipe();
   }

@@ -1,4 +1,5 @@
 import { isQuorateError, QuorateError } from '../../core/errors.ts';
+import { apiCall, endpointPath } from '../api/commands.ts';
 import { Fields } from '../fields.ts';
 import { notReady } from './outcome.ts';
 import type { CallOptions, Peer } from '../peer.ts';
@@ -6,8 +7,8 @@ import { dataOf } from '../responses.ts';
 import { Secret } from '../../core/secret.ts';
 import { refusal } from '../refusal.ts';
 
-const LOOKUP = 'sys/wrapping/lookup';
-const UNWRAP = 'sys/wrapping/unwrap';
+const LOOKUP = endpointPath('lookUpWrappingToken');
+const UNWRAP = endpointPath('unwrap');
 
 /**
  * Opens the wrapping of a secret id, which can be done once. Looks first where it was made, which does not open it:
@@ -23,7 +24,8 @@ export async function unwrapSecretId(
   options: CallOptions,
 ): Promise<Secret> {
   const anonymous = peer.session();
-  const look = await anonymous.request('POST', LOOKUP, { token: wrapping }, { ...options, repeatable: true });
+  const lookup = apiCall('lookUpWrappingToken');
+  const look = await anonymous.request(...lookup, { token: wrapping }, { ...options, repeatable: true });
   if (look.status >= 500) throw notReady(peer, look) ?? refusal(peer.name, `POST ${LOOKUP}`, look);
   if (look.status !== 200) throw opened('the wrapping token is no longer valid');
   const path = new Fields(dataOf(look.body)).textIfAny('creation_path') ?? '';
@@ -47,7 +49,7 @@ async function unwrap(session: ReturnType<Peer['session']>, options: CallOptions
     seen.sent = true;
   };
   try {
-    return await session.request('POST', UNWRAP, {}, { ...options, onSent });
+    return await session.request(...apiCall('unwrap'), {}, { ...options, onSent });
   } catch (error) {
     if (!seen.sent || !isQuorateError(error) || error.code === 'bug') throw error;
     throw new QuorateError('outcome-unknown', 'the request to unwrap the secret ID was sent, but no response arrived', {

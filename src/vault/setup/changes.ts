@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { diffLines, sameField, sameValue } from '../../core/documents/difference.ts';
 import { QuorateError } from '../../core/errors.ts';
+import { readPath } from '../api/commands.ts';
 import { refusal } from '../refusal.ts';
 import type { Session } from '../peer.ts';
 import type { Resource } from './resource.ts';
@@ -90,7 +91,7 @@ export const isPolicy = (path: string): boolean => path.startsWith('sys/policies
 async function readLive(session: Session, path: string, signal: AbortSignal): Promise<Live | undefined> {
   // An audit device has no endpoint of its own to be read (Vault 1.14.0): it is in the list of all.
   const device = /^sys\/audit\/(.+)$/.exec(path)?.[1];
-  const reply = await session.request('GET', device === undefined ? path : 'sys/audit', undefined, { signal });
+  const reply = await session.request('GET', device === undefined ? path : readPath('audits'), undefined, { signal });
   if (reply.status === 404 || (reply.status === 400 && reply.errors.some((line) => NOTHING_THERE.test(line)))) {
     return undefined;
   }

@@ -1,4 +1,5 @@
 import { atOnce } from '../../core/at-once.ts';
+import { readPath } from '../api/commands.ts';
 import type { Session } from '../peer.ts';
 import type { Members } from '../responses.ts';
 import { type RoleMethod, ROLES } from './logins.ts';
@@ -24,7 +25,7 @@ export const MAX_CONCURRENT_READS = 8;
 
 /** @throws QuorateError `denied`, `server-error`, and as a request does. */
 export async function readAuthMounts(session: Session, signal: AbortSignal): Promise<AuthMounts> {
-  return ((await session.read('sys/auth', { signal })) as AuthMounts | null) ?? {};
+  return ((await session.read(readPath('auths'), { signal })) as AuthMounts | null) ?? {};
 }
 
 /**

@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto';
 import { atOnce } from '../../core/at-once.ts';
 import { QuorateError } from '../../core/errors.ts';
+import { writePath } from '../../vault/api/commands.ts';
 import type { Session } from '../../vault/peer.ts';
 import { payloadOf, readAuth } from '../../vault/responses.ts';
 import { textsOf } from './read/reader.ts';
@@ -53,7 +54,8 @@ export async function compareWithServer(session: Session, questions: readonly Qu
       const parent = parts.slice(0, index).join('/');
       const own = `${parent}/${part}`;
       const made =
-        namespaces.get(own) ?? must(session.inNamespace(parent), `sys/namespaces/${part}`, {}).then(() => undefined);
+        namespaces.get(own) ??
+        must(session.inNamespace(parent), writePath('createNamespace', { name: part }), {}).then(() => undefined);
       namespaces.set(own, made);
       await made;
     }
@@ -63,7 +65,7 @@ export async function compareWithServer(session: Session, questions: readonly Qu
   const load = (home: Session, where: string, name: string, text: () => string): Promise<string> => {
     const known = loaded.get(`${where} ${name}`);
     if (known !== undefined) return known;
-    const made = must(home, `sys/policies/acl/${name}`, { policy: text() }).then(() => name);
+    const made = must(home, writePath('writeAclPolicy', { name }), { policy: text() }).then(() => name);
     loaded.set(`${where} ${name}`, made);
     return made;
   };
@@ -90,7 +92,8 @@ export async function compareWithServer(session: Session, questions: readonly Qu
       return load(home, place, `${prefix}-${nameOf(key)}${inner}${who}`.toLowerCase(), text);
     });
     if (names.length === 0) return [];
-    const made = await must(home, 'auth/token/create', { policies: names, no_default_policy: true, type: 'batch' });
+    const createPath = writePath('tokenCreate');
+    const made = await must(home, createPath, { policies: names, no_default_policy: true, type: 'batch' });
     const token = readAuth(made)?.token;
     const paths = [...question.paths].filter((path) => path.startsWith(place) && path.length > place.length);
     const acl = new Acl(
@@ -100,7 +103,7 @@ export async function compareWithServer(session: Session, questions: readonly Qu
     for (let from = 0; from < paths.length; from += MOST_PATHS) {
       const some = paths.slice(from, from + MOST_PATHS);
       const body = { token, paths: some.map((path) => path.slice(place.length)) };
-      const data = payloadOf({ body: await must(home, 'sys/capabilities', body) });
+      const data = payloadOf({ body: await must(home, writePath('capabilities'), body) });
       for (const path of some) {
         const theirs = textsOf(data, path.slice(place.length)).sort();
         const ours = withoutEnterprise(capabilitiesOf(acl.forListing(path, flavour)));

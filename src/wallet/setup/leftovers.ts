@@ -1,5 +1,6 @@
 import type { Config, WalletConfig } from '../../config/config.ts';
 import { atOnce } from '../../core/at-once.ts';
+import { listPath, readPath } from '../../vault/api/commands.ts';
 import type { Session } from '../../vault/peer.ts';
 import type { Members } from '../../vault/responses.ts';
 import {
@@ -12,7 +13,7 @@ import {
 } from '../../vault/setup/leftovers.ts';
 import { loginPath } from '../../vault/setup/logins.ts';
 import { hasSetupSettings, managedRole } from './resources.ts';
-import { identifyPolicy, nodePolicy, operatorPolicy, POLICIES_PATH, policyPath, policyPrefix } from './policies.ts';
+import { identifyPolicy, nodePolicy, operatorPolicy, policyPath, policyPrefix } from './policies.ts';
 
 type NodeConfig = WalletConfig['nodes'][string];
 
@@ -140,7 +141,7 @@ async function readWalletPolicies(
         .flatMap((node) => [nodePolicy(name, node), operatorPolicy(name, node)]),
     ),
   );
-  const obsolete = (await session.list(POLICIES_PATH, { signal })).filter(
+  const obsolete = (await session.list(listPath('listAclPolicies'), { signal })).filter(
     (name) => name.startsWith(policyPrefix(wallet)) && !described.has(name),
   );
   const candidates = [
@@ -148,7 +149,7 @@ async function readWalletPolicies(
     ...obsolete.map((name) => ({ name, owner: undefined })),
   ];
   const policies = await atOnce(candidates, MAX_CONCURRENT_READS, async ({ name, owner }): Promise<WalletPolicy[]> => {
-    const live = (await session.read(policyPath(name), { signal })) as Members | null;
+    const live = (await session.read(readPath('readAclPolicy', { name }), { signal })) as Members | null;
     const found = identifyPolicy(String(live?.['policy']));
     if (owner === undefined) return found?.wallet === wallet ? [{ name, owner, isGenerated: found.isGenerated }] : [];
     // A wallet of another quorate.yaml can have a policy of the same name; the roles that grant it are that wallet's.

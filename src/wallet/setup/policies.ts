@@ -1,8 +1,8 @@
+import { endpointPath } from '../../vault/api/commands.ts';
 import { type PolicyRule, policyText } from '../../vault/setup/resource.ts';
 import { envelopesPlace, statementsPlace } from '../shares/kv-store.ts';
 
-export const POLICIES_PATH = 'sys/policies/acl';
-export const policyPath = (name: string): string => `${POLICIES_PATH}/${name}`;
+export const policyPath = (name: string): string => endpointPath('writeAclPolicy', { name });
 
 export const policyPrefix = (wallet: string): string => `quorate-shares-${wallet}-`;
 /** The name of a node's policy, which reaches the node's entries of one wallet and nothing else. */

@@ -2,6 +2,7 @@ import { openCertificates } from '../../access/certificate-keys.ts';
 import { type AccessKey, expiringKeys, listKeys } from '../../access/keys.ts';
 import type { Context } from '../../cli/context.ts';
 import type { ConnectedCluster } from '../../cli/connect-cluster.ts';
+import { listPath, readPath } from '../../vault/api/commands.ts';
 import type { ClusterSession } from '../../vault/peer.ts';
 import type { WatchedKey } from '../expiring-keys.ts';
 
@@ -31,7 +32,7 @@ export function keysOf(context: Context, cluster: ConnectedCluster): () => Promi
 /** @throws QuorateError `denied`, `server-error`. */
 export async function lookAtKeys(session: ClusterSession, now: number): Promise<readonly WatchedKey[]> {
   // It names the mounts that a login has any right in, and every login may ask (OpenBao 2.7.2, Vault 1.14.0).
-  const { auth = {} } = ((await session.read('sys/internal/ui/mounts')) ?? {}) as Mounts;
+  const { auth = {} } = ((await session.read(readPath('readVisibleMounts'))) ?? {}) as Mounts;
   const found: WatchedKey[] = [];
   const add = (role: string, keys: readonly AccessKey[]): void => {
     const replaced = new Set(keys.map(({ replaces }) => replaces));
@@ -44,10 +45,10 @@ export async function lookAtKeys(session: ClusterSession, now: number): Promise<
   for (const [name, about] of Object.entries(auth)) {
     const mount = name.replace(/\/$/, '');
     if (about?.type === 'approle') {
-      const path = `auth/${mount}/role`;
+      const path = listPath('approleRoles', { mount_point: mount });
       for (const role of await session.list(path)) add(`${path}/${role}`, await listKeys(session, { mount, role }));
     } else if (about?.type === 'cert') {
-      const path = `auth/${mount}/certs`;
+      const path = listPath('listCertRoles', { mount_point: mount });
       for (const role of await session.list(path)) {
         // A role that this login may not read would be taken for one without keys.
         await session.read(`${path}/${role}`);

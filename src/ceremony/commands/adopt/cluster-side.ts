@@ -4,6 +4,7 @@ import { keepSecretId } from '../../approle.ts';
 import { surveyPeers } from '../../survey.ts';
 import type { Context } from '../../../cli/context.ts';
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
+import { readPath } from '../../../vault/api/commands.ts';
 import { applyChanges } from '../../../vault/setup/apply.ts';
 import { type Change, findChanges } from '../../../vault/setup/changes.ts';
 import { policyText, type Resource } from '../../../vault/setup/resource.ts';
@@ -78,7 +79,7 @@ export async function compareCluster(
   const { signal } = context;
   const session = found.at(await leader(cluster, signal)).inNamespace('');
   const wanted = wantedOf(needs, makesLogin, limited);
-  const devices = await session.read('sys/audit', { signal });
+  const devices = await session.read(readPath('audits'), { signal });
   const audited = typeof devices === 'object' && devices !== null && Object.keys(devices).length > 0;
   const file = audited ? undefined : (auditFile ?? (await askAuditFile(context, seal.flavour, check)));
   const device = seal.flavour === 'vault' && file !== undefined ? [auditDevice(file)] : [];

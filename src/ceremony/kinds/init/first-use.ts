@@ -1,4 +1,5 @@
 import { QuorateError } from '../../../core/errors.ts';
+import { apiCall } from '../../../vault/api/commands.ts';
 import { applyWrites } from '../../first-writes.ts';
 import type { Run, Step } from '../../kind.ts';
 import { recordAuditHashes } from '../../record/audit/hashes.ts';
@@ -87,7 +88,7 @@ export function wayBackStep(script: InitScript, root: RootAccess, known: KnownPa
         const { recoverySeal } = await session.peer.sealStatus({ signal: run.signal });
         await proveWayBack(run, session, recoverySeal);
       } finally {
-        await session.request('POST', 'auth/token/revoke-self', {}).catch(() => undefined);
+        await session.request(...apiCall('tokenRevokeSelf'), {}).catch(() => undefined);
         session.close();
       }
     },
@@ -149,7 +150,7 @@ async function countRoots(run: Run, login: CeremonyLogin, known: KnownPassword):
       });
     }
   } finally {
-    await session.request('POST', 'auth/token/revoke-self', {}).catch(() => undefined);
+    await session.request(...apiCall('tokenRevokeSelf'), {}).catch(() => undefined);
     session.close();
     known.forget();
   }

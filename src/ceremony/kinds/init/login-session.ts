@@ -2,6 +2,7 @@ import { join, resolve } from 'node:path';
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
 import { readSecretFile, readText, replaceFile } from '../../../core/files/files.ts';
 import type { Secret } from '../../../core/secret.ts';
+import { apiCall, writePath } from '../../../vault/api/commands.ts';
 import { loginAt } from '../../../vault/login/outcome.ts';
 import { MAX_TYPED_PASSWORDS } from '../../../vault/login/method.ts';
 import type { Session } from '../../../vault/peer.ts';
@@ -85,7 +86,7 @@ async function loginOnce(run: Run, login: CeremonyLogin, known: KnownPassword): 
         throw new QuorateError('no-way-back', 'the ceremony credentials have the root policy; they must have dedicated policies instead');
       return session;
     } catch (error) {
-      await session.request('POST', 'auth/token/revoke-self', {}).catch(() => undefined);
+      await session.request(...apiCall('tokenRevokeSelf'), {}).catch(() => undefined);
       session.close();
       throw error;
     }
@@ -134,9 +135,11 @@ interface Credentials {
 async function credentials(run: Run, login: CeremonyLogin, known: KnownPassword): Promise<Credentials> {
   if (login.method === 'userpass') {
     const password = await known.get(run, login.username);
-    return { path: `auth/${login.mount}/login/${login.username}`, body: { password }, secrets: [password] };
+    const path = writePath('userpassLogin', { mount_point: login.mount, username: login.username });
+    return { path, body: { password }, secrets: [password] };
   }
   const secretId = await readSecretFile(resolve(run.scriptFolder, login['secret-id-file']), { form: 'word' });
   const roleId = (await readText(join(run.folder, ROLE_ID_FILE))).trim();
-  return { path: `auth/${login.mount}/login`, body: { role_id: roleId, secret_id: secretId }, secrets: [secretId] };
+  const path = writePath('approleLogin', { mount_point: login.mount });
+  return { path, body: { role_id: roleId, secret_id: secretId }, secrets: [secretId] };
 }

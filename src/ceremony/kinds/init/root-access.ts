@@ -1,4 +1,5 @@
 import { isQuorateError, QuorateError } from '../../../core/errors.ts';
+import { readPath } from '../../../vault/api/commands.ts';
 import type { Session } from '../../../vault/peer.ts';
 import { readLookup } from '../../../vault/responses.ts';
 import type { Run } from '../../kind.ts';
@@ -38,7 +39,7 @@ export class RootAccess {
     const token = await run.people.decrypt('the root token', message, this.#script['root-token']?.pgp.fingerprint);
     try {
       const session = peer.session(token);
-      const look = await session.read('auth/token/lookup-self', { signal: run.signal });
+      const look = await session.read(readPath('tokenLookupSelf'), { signal: run.signal });
       this.#accessor = readLookup(peer.name, look).accessor;
       this.#session = session;
       return session;

@@ -1,3 +1,4 @@
+import { apiCall } from '../../../vault/api/commands.ts';
 import type { CallOptions, Peer, SealStatus } from '../../../vault/peer.ts';
 import type { Run } from '../../kind.ts';
 import { assertFault, isQuorateError } from '../../../core/errors.ts';
@@ -34,7 +35,7 @@ const BOTH_TYPES = /barrier seal type of "[\w-]+" does not match (?:loaded|expec
 export async function lookAt(run: Pick<Run, 'signal'>, peer: Peer): Promise<Look> {
   const options = { signal: run.signal, timeout: TIMEOUT };
   try {
-    const reply = await peer.session().request('GET', 'sys/seal-status', undefined, options);
+    const reply = await peer.session().request(...apiCall('status'), undefined, options);
     const [, type] = reply.errors.map((text) => BOTH_TYPES.exec(text)).find((found) => found !== null) ?? [];
     if (reply.status === 500 && type !== undefined) return await lookAtPending(peer, type, options);
     const seal = await peer.sealStatus(options);

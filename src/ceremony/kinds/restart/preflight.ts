@@ -1,3 +1,4 @@
+import { endpointPath } from '../../../vault/api/commands.ts';
 import { compareVersions, isOlderThan } from '../../../vault/flavour.ts';
 import type { PolicyRule } from '../../../vault/setup/resource.ts';
 import { failed, type Finding, notice, passed } from '../../findings.ts';
@@ -41,9 +42,9 @@ function withoutRotationAdvice(finding: Finding): Finding {
 }
 
 function neededRules(surveys: readonly PeerSurvey[], target: string | undefined): readonly PolicyRule[] {
-  const rules: PolicyRule[] = surveys.length > 1 ? [['sys/step-down', 'update', 'sudo']] : [];
+  const rules: PolicyRule[] = surveys.length > 1 ? [[endpointPath('stepDownLeader'), 'update', 'sudo']] : [];
   if (target === undefined) return rules;
-  rules.push(['sys/storage/raft/snapshot', 'read']);
+  rules.push([endpointPath('downloadSnapshot'), 'read']);
   // Without this rule, the upgrade could leave the cluster without any way to a root token.
   if (reachesVault2(surveys, target)) rules.push(['sys/generate-root/attempt', 'read', 'update', 'delete']);
   return rules;

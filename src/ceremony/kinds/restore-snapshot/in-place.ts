@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { assertFault, EXIT, isUnanswered, QuorateError } from '../../../core/errors.ts';
 import { writeExclusive } from '../../../core/files/files.ts';
+import { writePath } from '../../../vault/api/commands.ts';
 import type { Peer } from '../../../vault/peer.ts';
 import { haveDone, note } from '../../acts.ts';
 import { isAccepted } from '../../findings.ts';
@@ -13,11 +14,10 @@ import { takeSnapshot } from '../../rotation/snapshot.ts';
 import { VOTERS } from '../../rotation/voters.ts';
 import { describeSilence } from '../../snapshot/applied.ts';
 import { chooseSnapshot, recordChoice, recordedChoice, resumeChoice } from '../../snapshot/choice.ts';
-import { SNAPSHOT_PATH } from '../../snapshot/download.ts';
 import { inspectSnapshot, readChunks } from '../../snapshot/inspect.ts';
 import { createManifest, MANIFEST_SUFFIX, renderManifest } from '../../snapshot/manifest.ts';
 import { TEMPORARY_SERVER, withOpenSnapshot } from '../../snapshot/recovery-mode.ts';
-import { FORCE_RESTORE_PATH, uploadSnapshot, wasCutOff } from '../../snapshot/upload.ts';
+import { uploadSnapshot, wasCutOff } from '../../snapshot/upload.ts';
 import { isOpen, surveyCluster } from '../../survey.ts';
 import { proveShares } from '../restart/prove-shares.ts';
 import { readLockTime } from '../restore/lock-time.ts';
@@ -165,7 +165,7 @@ async function send(run: Run, plan: RestorePlan): Promise<void> {
     });
   }
   await takeLock(run);
-  const path = recordedChoice(run)?.[FORCED] === true ? FORCE_RESTORE_PATH : SNAPSHOT_PATH;
+  const path = writePath(recordedChoice(run)?.[FORCED] === true ? 'forceRestoreSnapshot' : 'restoreSnapshot');
   const peer = await activePeer(run);
   await withLogin(run, peer, async (session) => {
     const lockTime = await readLockTime(session);

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import * as v from 'valibot';
 import { readText, writeExclusive } from '../../../core/files/files.ts';
 import { makeFolder } from '../../../core/files/make-folder.ts';
+import { readPath } from '../../../vault/api/commands.ts';
 import type { AuditEntry } from '../../../vault/audit/entry.ts';
 import type { Session } from '../../../vault/peer.ts';
 import { readLookup } from '../../../vault/responses.ts';
@@ -59,7 +60,7 @@ export async function recordSetup(
 
 async function hashesOfLogin(session: Session): Promise<AuditHashes> {
   try {
-    const { accessor } = readLookup(session.peer.name, await session.read('auth/token/lookup-self'));
+    const { accessor } = readLookup(session.peer.name, await session.read(readPath('tokenLookupSelf')));
     // A batch token has none.
     if (accessor === '') return { hashes: {}, missing: 'no login' };
     return await askAuditHashes(session, accessor);

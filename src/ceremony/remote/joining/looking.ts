@@ -1,4 +1,5 @@
 import { QuorateError } from '../../../core/errors.ts';
+import { apiCall } from '../../../vault/api/commands.ts';
 import type { Session } from '../../../vault/peer.ts';
 import { withActive } from '../../leadership.ts';
 import { custodiansOf } from '../../load.ts';
@@ -46,7 +47,7 @@ async function lookAtRotation(
   if (!status.started || status.nonce !== task.nonce) {
     throw new VoidInvitation(`${operation.peer} has no operation in progress with nonce ${task.nonce}`);
   }
-  const raw = payloadOf(await session.request('GET', `${operation.path}/init`));
+  const raw = payloadOf(await session.request(...apiCall('readRotationStatus', { operation: operation.path })));
   const { shares, threshold, seal } = loaded.script as { shares?: number; threshold?: number; seal?: string };
   const size = `${status.threshold} of ${status.shares}`;
   const counted = `${operation.peer} has ${status.progress} of ${status.required} shares`;

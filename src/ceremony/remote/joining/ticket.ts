@@ -2,6 +2,7 @@ import * as v from 'valibot';
 import { QuorateError } from '../../../core/errors.ts';
 import { readSecretFile, replaceFile } from '../../../core/files/files.ts';
 import { Secret } from '../../../core/secret.ts';
+import { apiCall, endpointPath } from '../../../vault/api/commands.ts';
 import type { Peer } from '../../../vault/peer.ts';
 import { payloadOf } from '../../../vault/responses.ts';
 import { fromLine, parseJson, toLine } from '../armour.ts';
@@ -83,15 +84,15 @@ async function unwrap(peer: Peer, ticket: WrappedTicket): Promise<Secret> {
   const anonymous = peer.session();
   const wrapping = Secret.fromText(ticket.wrapped);
   try {
-    const look = await anonymous.request('POST', 'sys/wrapping/lookup', { token: wrapping });
+    const look = await anonymous.request(...apiCall('lookUpWrappingToken'), { token: wrapping });
     if (look.status !== 200) throw theft('its wrapping token is no longer valid');
-    const expected = `auth/token/create/${roleName(ticket.ceremony, ticket.holder)}`;
+    const expected = endpointPath('tokenCreateRole', { role_name: roleName(ticket.ceremony, ticket.holder) });
     if (payloadOf(look)['creation_path'] !== expected || ticket.path !== expected) {
       throw theft('it was not issued to you for this ceremony');
     }
     const session = peer.session(wrapping);
     try {
-      const reply = await session.request('POST', 'sys/wrapping/unwrap');
+      const reply = await session.request(...apiCall('unwrap'));
       const { auth } = (reply.body ?? {}) as { auth?: { client_token?: unknown } };
       if (reply.status !== 200) throw theft('another client has just unwrapped it');
       if (typeof auth?.client_token !== 'string') throw theft('it does not contain a token');

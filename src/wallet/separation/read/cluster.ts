@@ -1,5 +1,6 @@
 import { defined } from '../../../core/defined.ts';
 import { QuorateError } from '../../../core/errors.ts';
+import { listPath, readPath, writePath } from '../../../vault/api/commands.ts';
 import { isRecord } from '../../../vault/fields.ts';
 import type { SealStatus, Session } from '../../../vault/peer.ts';
 import {
@@ -100,7 +101,7 @@ async function findNamespaces(reader: Reader, scope: string): Promise<readonly P
   for (const parent of found) {
     // What is in a sealed one is not told.
     if (parent.seal !== null && reader.unread.some(({ namespace }) => namespace === parent.path)) continue;
-    const listed = (await reader.listAll(parent.path, 'sys/namespaces')) ?? {};
+    const listed = (await reader.listAll(parent.path, listPath('listNamespaces'))) ?? {};
     const info = isRecord(listed['key_info']) ? listed['key_info'] : {};
     const children = await reader.each(textsOf(listed, 'keys'), async (name): Promise<Place> => {
       const own = name.replace(/\/$/, '');
@@ -115,21 +116,21 @@ async function findNamespaces(reader: Reader, scope: string): Promise<readonly P
 
 /** A namespace's own seal; null where it opens with its parent (OpenBao 2.7 answers 400 `not sealable` then). */
 async function sealOf(reader: Reader, parent: string, name: string): Promise<Place['seal']> {
-  const answer = await reader.readSeal(parent, `sys/namespaces/${name}/seal-status`);
+  const answer = await reader.readSeal(parent, readPath('readNamespaceSealStatus', { name }));
   if (answer === undefined) return null;
   return { type: textOf(answer, 'type'), shares: countOf(answer, 'n'), threshold: countOf(answer, 't') };
 }
 
 async function readNamespace(reader: Reader, { path, id, seal }: Place): Promise<ExportedNamespace> {
-  const mounts = await reader.each(mountsOf(await reader.read(path, 'sys/mounts')), async (mount) => {
+  const mounts = await reader.each(mountsOf(await reader.read(path, readPath('mounts'))), async (mount) => {
     const signs = mount.type === 'pki' ? await signingAuthorities(reader, path, mount) : undefined;
     return signs === undefined ? mount : { ...mount, signs: [...signs] };
   });
-  const auth = await reader.each(mountsOf(await reader.read(path, 'sys/auth')), async (mount) => {
+  const auth = await reader.each(mountsOf(await reader.read(path, readPath('auths'))), async (mount) => {
     const trusts = await trustedIssuers(reader, path, mount);
     return trusts === undefined ? mount : { ...mount, trusts: [...trusts] };
   });
-  const policies = await reader.readAll(path, 'sys/policies/acl', (answer, name) =>
+  const policies = await reader.readAll(path, listPath('listAclPolicies'), (answer, name) =>
     // Root has no text: it is known by its name.
     name === 'root'
       ? undefined
@@ -165,11 +166,11 @@ function mountsOf(answer: Answer | undefined): ExportedMount[] {
 }
 
 async function readServer(reader: Reader): Promise<[SeparationExport['audit'], SeparationExport['server']]> {
-  const devices = await reader.read('', 'sys/audit');
+  const devices = await reader.read('', readPath('audits'));
   const audit = Object.entries(devices ?? {}).flatMap(([path, device]) =>
     path.endsWith('/') && isRecord(device) ? [{ path, type: textOf(device, 'type') }] : [],
   );
-  const config = await reader.read('', 'sys/config/state/sanitized');
+  const config = await reader.read('', readPath('readServerConfig'));
   if (config === undefined) return [audit, null];
   // Vault takes audit devices by its API always; OpenBao where this is set.
   const auditByApi = config['unsafe_allow_api_audit_creation'] !== false;
@@ -181,7 +182,7 @@ function byPlace(a: { readonly namespace: string; readonly path: string }, b: ty
 }
 
 function readEntities(reader: Reader, namespace: string): Promise<readonly ExportedEntity[]> {
-  return reader.readAll(namespace, 'identity/entity/id', (answer) => ({
+  return reader.readAll(namespace, listPath('listEntities'), (answer) => ({
     id: textOf(answer, 'id'),
     name: textOf(answer, 'name'),
     disabled: flagOf(answer, 'disabled'),
@@ -199,7 +200,7 @@ function readEntities(reader: Reader, namespace: string): Promise<readonly Expor
 }
 
 function readGroups(reader: Reader, namespace: string): Promise<readonly ExportedGroup[]> {
-  return reader.readAll(namespace, 'identity/group/id', (answer) => ({
+  return reader.readAll(namespace, listPath('listGroups'), (answer) => ({
     id: textOf(answer, 'id'),
     name: textOf(answer, 'name'),
     type: textOf(answer, 'type') === 'external' ? ('external' as const) : ('internal' as const),
@@ -224,14 +225,14 @@ function sawAllEntities({ unread, incomplete }: Reader): boolean {
 
 /** Accessors; what cannot be listed is noted when the tokens are read. */
 async function listTokens(reader: Reader, namespace: string): Promise<readonly string[]> {
-  return textsOf((await reader.peek(namespace, 'auth/token/accessors', { list: 'true' })) ?? {}, 'keys');
+  return textsOf((await reader.peek(namespace, listPath('tokenAccessors'), { list: 'true' })) ?? {}, 'keys');
 }
 
 /** The tokens that live in a namespace, by accessor. Batch tokens have none: what hands them out is in the export. */
 async function readTokens(reader: Reader, namespace: string): Promise<readonly ExportedToken[]> {
-  const accessors = await reader.list(namespace, 'auth/token/accessors');
+  const accessors = await reader.list(namespace, listPath('tokenAccessors'));
   return reader.each(accessors, async (accessor) => {
-    const path = 'auth/token/lookup-accessor';
+    const path = writePath('tokenLookupAccessor');
     const answer = await reader.look(namespace, path, { accessor }, 'invalid accessor');
     if (answer === undefined) return undefined;
     const meta = pairsOf(answer, 'meta');
