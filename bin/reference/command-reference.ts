@@ -1,5 +1,11 @@
 import { COMMON_OPTIONS, type OptionSpec } from '../../src/cli/command.ts';
-import { describeOption, type DocumentedCommand, formatArgument, formatOptionNames, loadAllCommands } from './commands.ts';
+import {
+  describeOption,
+  type DocumentedCommand,
+  formatArgument,
+  formatOptionNames,
+  loadAllCommands,
+} from './commands.ts';
 
 /** Renders docs/commands.md from the command table. */
 export async function renderCommandReference(): Promise<string> {

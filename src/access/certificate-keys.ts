@@ -69,9 +69,13 @@ export async function openCertificates(session: ClusterSession, at: RoleAt): Pro
     list: async () => (await readAll(place)).map(({ key }) => key),
     async issue(ask, { wrap, once }) {
       if (wrap !== undefined || once !== undefined) {
-        throw new QuorateError('usage', `--${wrap === undefined ? 'idempotency-key' : 'wrap'} applies only to AppRole secret IDs`, {
-          hint: `Role ${at.role} uses client certificates, whose private keys are never stored on the server.`,
-        });
+        throw new QuorateError(
+          'usage',
+          `--${wrap === undefined ? 'idempotency-key' : 'wrap'} applies only to AppRole secret IDs`,
+          {
+            hint: `Role ${at.role} uses client certificates, whose private keys are never stored on the server.`,
+          },
+        );
       }
       const request = await ask();
       if (request.networks.length > 0) {
@@ -169,7 +173,8 @@ async function issue(place: Place, { holder, ttl, replaces }: KeyRequest): Promi
       if (reply.status === 200) {
         const { certificate: pem, serial_number: serial } = payloadOf(reply);
         const made = await read(place, String(serial));
-        if (made === undefined) throw new QuorateError('server-response', `cannot read back the certificate that ${path} issued`);
+        if (made === undefined)
+          throw new QuorateError('server-response', `cannot read back the certificate that ${path} issued`);
         return { ...made.key, secret: await together(String(pem), keys.privateKey) };
       }
       failure = refusal('the server', `POST ${path}`, reply, HINT);
@@ -189,7 +194,8 @@ async function issue(place: Place, { holder, ttl, replaces }: KeyRequest): Promi
   throw failure ?? new QuorateError('bug', 'no certificate request was sent');
 }
 
-const HINT = 'Check that the role exists and that your token may issue its keys; quorate access setup creates the role and the policy.';
+const HINT =
+  'Check that the role exists and that your token may issue its keys; quorate access setup creates the role and the policy.';
 
 /** One file, which curl, bao and quorate take as certificate and as key. */
 async function together(certificate: string, privateKey: webcrypto.CryptoKey): Promise<Secret> {
@@ -227,9 +233,13 @@ async function end(place: Place, accessor: string): Promise<boolean> {
   const signed = await session.write(`${engine}/issuer/default/sign-revocation-list`, list, options);
   await session.write(path, { crl: (signed as Members | null)?.['crl'] }, options);
   if (!(await isRefused())) {
-    throw new QuorateError('lease-unrevoked', `certificate ${accessor} was revoked, but the cert auth method still accepts it`, {
-      hint: "Run the command again. Until then, the certificate can still log in from the role's networks.",
-    });
+    throw new QuorateError(
+      'lease-unrevoked',
+      `certificate ${accessor} was revoked, but the cert auth method still accepts it`,
+      {
+        hint: "Run the command again. Until then, the certificate can still log in from the role's networks.",
+      },
+    );
   }
   for (const told of telling) if (told.status === 'rejected') throw told.reason;
   for (const old of (await revokedAt(place)).values()) {

@@ -37,9 +37,13 @@ export async function findCertificateLogins(
     if (found !== undefined) {
       changes.push(...(await findChanges(session, found, signal)));
     } else if (!setup.certificates.some(({ mount }) => mount === authority)) {
-      throw new QuorateError('preflight-failed', `the PKI engine ${authority} has no CA to issue certificates for role ${name}`, {
-        hint: 'Add the engine under certificates in the setup file, or name an existing engine.',
-      });
+      throw new QuorateError(
+        'preflight-failed',
+        `the PKI engine ${authority} has no CA to issue certificates for role ${name}`,
+        {
+          hint: 'Add the engine under certificates in the setup file, or name an existing engine.',
+        },
+      );
     } else if (ready) {
       const planned = certificateResources(setup, role, `the CA certificate of ${authority}`, flavour);
       const later = await findChanges(session, planned, signal);
@@ -66,7 +70,8 @@ const makerOf =
   ): NonNullable<Change['make']> =>
   async (signal) => {
     const resource = (await resources())?.find((one) => one.path === path);
-    if (resource === undefined) throw new QuorateError('server-response', `no CA certificate found for ${path} to trust`);
+    if (resource === undefined)
+      throw new QuorateError('server-response', `no CA certificate found for ${path} to trust`);
     const change = await findChange(session, resource, signal);
     await applyChanges(session, [change], { signal, onDone: () => undefined });
   };

@@ -59,7 +59,8 @@ const toPathParameters = ({ mount, role }: RoleAt): Record<'mount_point' | 'role
   mount_point: mount,
   role_name: role,
 });
-const HINT = 'Check that the role exists and that your token may issue its keys; quorate access setup creates the role and the policy.';
+const HINT =
+  'Check that the role exists and that your token may issue its keys; quorate access setup creates the role and the policy.';
 
 const refused = (path: string, reply: Reply): QuorateError => refusal('the server', `POST ${path}`, reply, HINT);
 
@@ -195,7 +196,8 @@ export async function issueKey(
       if (reply.status === 200) {
         const { accessor, secret } = madeOf(path, reply, wrap !== undefined);
         const key = await findKey(session, at, accessor);
-        if (key === undefined) throw new QuorateError('server-response', `cannot read back the key that ${path} issued`);
+        if (key === undefined)
+          throw new QuorateError('server-response', `cannot read back the key that ${path} issued`);
         // A request that was given up may have been served late.
         await endLost(session, at, ids, id);
         return { ...key, secret: Secret.fromText(secret) };
@@ -221,7 +223,10 @@ function madeOf(path: string, reply: Reply, wrapped: boolean): { readonly access
   const { secret_id: plain, secret_id_accessor: outside } = payloadOf(reply);
   const [secret, accessor] = wrapped ? [token, inside] : [plain, outside];
   if (typeof secret === 'string' && typeof accessor === 'string') return { accessor, secret };
-  throw new QuorateError('server-response', `the response from ${path} contains no ${wrapped ? 'wrapping token' : 'secret ID'}`);
+  throw new QuorateError(
+    'server-response',
+    `the response from ${path} contains no ${wrapped ? 'wrapping token' : 'secret ID'}`,
+  );
 }
 
 /**

@@ -28,9 +28,13 @@ export async function refuseOthersLogins(
     const { path } = resource;
     if (state !== 'changed') continue;
     if (/^auth\/[^/]+\/config$/.test(path)) {
-      throw new QuorateError('preflight-failed', `${path} trusts a different issuer, and applies to all roles of that mount`, {
-        hint: 'Use another mount in the setup file, or add --take-over if nothing else uses this mount.',
-      });
+      throw new QuorateError(
+        'preflight-failed',
+        `${path} trusts a different issuer, and applies to all roles of that mount`,
+        {
+          hint: 'Use another mount in the setup file, or add --take-over if nothing else uses this mount.',
+        },
+      );
     }
     const engine = await othersEngine(session, setup, path, signal);
     if (engine !== undefined) {

@@ -10,10 +10,7 @@ import { engineMounts, engines } from './engines/schema.ts';
 /** What stands in quotes in a policy. */
 const path = v.pipe(
   v.string(),
-  v.regex(
-    /^(?!\*)[A-Za-z0-9_+{][A-Za-z0-9_.@:+*/{} -]*$/,
-    'a path such as kv/data/app/*, without a leading slash',
-  ),
+  v.regex(/^(?!\*)[A-Za-z0-9_+{][A-Za-z0-9_.@:+*/{} -]*$/, 'a path such as kv/data/app/*, without a leading slash'),
 );
 const capabilities = v.pipe(
   v.array(
@@ -27,7 +24,10 @@ const capabilities = v.pipe(
 const network = v.array(
   v.pipe(
     cidr,
-    v.check((one) => !one.endsWith('/0'), 'this network matches every address: list only the networks that use the role'),
+    v.check(
+      (one) => !one.endsWith('/0'),
+      'this network matches every address: list only the networks that use the role',
+    ),
   ),
 );
 

@@ -47,14 +47,16 @@ export async function keepSecretId(
   }
   const named = await session.read(`${role}/role-id`, call);
   const roleId = (named as { role_id?: unknown } | null)?.role_id;
-  if (typeof roleId !== 'string') throw new QuorateError('server-response', 'the server returned no role ID for the AppRole role');
+  if (typeof roleId !== 'string')
+    throw new QuorateError('server-response', 'the server returned no role ID for the AppRole role');
   return roleId;
 }
 
 async function makeSecretId(session: Session, role: string, call: CallOptions): Promise<string> {
   const made = await session.write(`${role}/secret-id`, {}, call);
   const id = (made as { secret_id?: unknown } | null)?.secret_id;
-  if (typeof id !== 'string') throw new QuorateError('server-response', 'the server returned no secret ID for the AppRole role');
+  if (typeof id !== 'string')
+    throw new QuorateError('server-response', 'the server returned no secret ID for the AppRole role');
   return id;
 }
 
@@ -69,7 +71,11 @@ async function isKnown(session: Session, role: string, there: Secret, call: Call
 
 /** A file from another cluster, or one that an interruption cut short, would be a login that fails when it is needed. */
 function staleFile(file: string): QuorateError {
-  return new QuorateError('file-exists', `${file} already exists, and the cluster does not recognise the secret ID in it`, {
-    hint: 'The file is from another cluster, or is truncated. Move it away and try again.',
-  });
+  return new QuorateError(
+    'file-exists',
+    `${file} already exists, and the cluster does not recognise the secret ID in it`,
+    {
+      hint: 'The file is from another cluster, or is truncated. Move it away and try again.',
+    },
+  );
 }

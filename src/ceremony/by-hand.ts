@@ -31,7 +31,9 @@ export async function askUntil(run: Run, { say, task, why }: ByHand): Promise<vo
     if (left === undefined) return;
     run.people.say(`  ${left}.`);
   }
-  throw new QuorateError('not-ready', left ?? 'the manual step was not completed', { hint: 'Complete the manual step, then resume the ceremony.' });
+  throw new QuorateError('not-ready', left ?? 'the manual step was not completed', {
+    hint: 'Complete the manual step, then resume the ceremony.',
+  });
 }
 
 async function wait(run: Run, why: ByHand['why'], before: string | undefined): Promise<string | undefined> {

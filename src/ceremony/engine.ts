@@ -135,9 +135,13 @@ async function resume(loaded: LoadedScript, setting: CeremonySetting, folder: st
   const recorder = await reopenRecord(join(folder, RECORD_FILE), { now: () => setting.tools.now() });
   try {
     if (openingOf(recorder.lines).script !== sha256(loaded.text)) {
-      throw new QuorateError('record-invalid', `${SCRIPT_FILE} differs from the script that this ceremony was started with`, {
-        hint: 'Restore the approved script.',
-      });
+      throw new QuorateError(
+        'record-invalid',
+        `${SCRIPT_FILE} differs from the script that this ceremony was started with`,
+        {
+          hint: 'Restore the approved script.',
+        },
+      );
     }
     if (recorder.lines.at(-1)?.event === 'ceremony.closed') {
       // Whoever was interrupted after this learns here that it was enough.

@@ -14,7 +14,10 @@ export const write = v.strictObject({
     v.string(),
     v.maxLength(300),
     v.regex(/^[A-Za-z0-9_.~@+-]+(\/[A-Za-z0-9_.~@+-]+)*$/, 'an API path without /v1/, such as sys/policies/acl/NAME'),
-    v.check((path) => !path.split('/').some((part) => part === '.' || part === '..'), 'a path without . or .. segments'),
+    v.check(
+      (path) => !path.split('/').some((part) => part === '.' || part === '..'),
+      'a path without . or .. segments',
+    ),
     // As the record will name it: found out after the write, it would be too late.
     v.check((path) => !looksSecret(`POST ${path}`), 'this path looks like a share or a token'),
   ),

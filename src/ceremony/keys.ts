@@ -36,7 +36,11 @@ export async function loadScriptKeys(
       const key = await tools.checkPublicKey(bytes, { now: tools.now(), minimumValidityDays });
       if (key.fingerprint === pgp.fingerprint) keys.set(holder, key);
       else
-        fail(holder, `the key in ${pgp.file} does not match the fingerprint in the script`, "Confirm the fingerprint with the key's owner.");
+        fail(
+          holder,
+          `the key in ${pgp.file} does not match the fingerprint in the script`,
+          "Confirm the fingerprint with the key's owner.",
+        );
     } catch (error) {
       rethrowBug(error);
       fail(holder, error.message, error.hint ?? `Ask ${holder} for a new export of the public key.`);

@@ -69,7 +69,9 @@ export function freeingOnError(step: Step, isClean: (run: Run) => boolean | Prom
         } catch (second) {
           // The error that led here says more.
           if (!isQuorateError(second)) throw second;
-          run.people.say(`The ceremony lock could not be released: ${second.message}. Resume this ceremony to release it.`);
+          run.people.say(
+            `The ceremony lock could not be released: ${second.message}. Resume this ceremony to release it.`,
+          );
         }
         throw error;
       }
@@ -144,7 +146,8 @@ export async function freeLock(run: Run, session: Session, isRepeat = false): Pr
     if (!isQuorateError(error, 'server-unsupported') || !isAccepted(run, LOCK)) throw error;
     return undefined;
   });
-  if (freed === undefined) await run.record({ event: 'note', text: 'there is no ceremony lock to release (overridden with --accept)' });
+  if (freed === undefined)
+    await run.record({ event: 'note', text: 'there is no ceremony lock to release (overridden with --accept)' });
   else await run.record({ event: 'lock', state: freed || isRepeat ? 'released' : 'lost' });
 }
 
@@ -238,7 +241,8 @@ export async function notIdle(run: Pick<Run, 'cluster' | 'login' | 'signal'>): P
   const { underWay, unknown } = await lookForOperations(run);
   return [
     ...underWay.map(
-      ({ peer, what, nonce, progress }) => `${peer.name} has ${what} in progress (nonce ${nonce}, ${progress} shares submitted)`,
+      ({ peer, what, nonce, progress }) =>
+        `${peer.name} has ${what} in progress (nonce ${nonce}, ${progress} shares submitted)`,
     ),
     ...unknown.map(({ peer, why }) => `${peer}: ${why}`),
   ];

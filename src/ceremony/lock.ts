@@ -78,7 +78,8 @@ export async function updateNonce(
   options: LockOptions = {},
 ): Promise<void> {
   await amend(session, options, (holder) => {
-    if (holder === undefined) throw new QuorateError('ceremony-locked', 'the ceremony lock was released outside this ceremony');
+    if (holder === undefined)
+      throw new QuorateError('ceremony-locked', 'the ceremony lock was released outside this ceremony');
     if (holder.ceremony !== own.ceremony) throw locked(holder);
     return holder.nonce === nonce ? undefined : { ...holder, nonce };
   });

@@ -15,7 +15,8 @@ export async function lookAndOffer(
   look: () => Promise<readonly Finding[]>,
 ): Promise<readonly Finding[]> {
   let findings = await look();
-  const failed = (): readonly string[] => findings.filter(isErrorFinding).flatMap(({ code }) => (accepted.has(code) ? [] : [code]));
+  const failed = (): readonly string[] =>
+    findings.filter(isErrorFinding).flatMap(({ code }) => (accepted.has(code) ? [] : [code]));
   if (cannotStart(findings, accepted)) return findings;
   if (failed().includes(LOCK)) {
     const why = await offerTakeOver(run);

@@ -54,7 +54,10 @@ export function sameVersion(surveys: readonly PeerSurvey[]): Finding[] {
   if (hidden.length > 0) {
     const names = hidden.map(({ peer }) => peer.name).join(', ');
     const compared = sameVersion(surveys.filter((one) => !hidden.includes(one))).filter(isErrorFinding);
-    return [...compared, notice('version', `Not checked whether all peers run the same version: it is hidden on ${names}.`)];
+    return [
+      ...compared,
+      notice('version', `Not checked whether all peers run the same version: it is hidden on ${names}.`),
+    ];
   }
   const list = [...versions].sort().join(', ');
   return versions.size === 1
@@ -69,7 +72,11 @@ export function clocksAgree(surveys: readonly PeerSurvey[], policy: Policy): Fin
   if (silent.length > 0) {
     const names = silent.map(({ peer }) => peer.name).join(', ');
     return [
-      failed('clock', `cannot check the clocks: no time is reported by ${names}`, 'Compare the clocks manually, then use --accept clock.'),
+      failed(
+        'clock',
+        `cannot check the clocks: no time is reported by ${names}`,
+        'Compare the clocks manually, then use --accept clock.',
+      ),
     ];
   }
   const skews = surveys.flatMap(({ peer, health }) => {

@@ -51,7 +51,10 @@ export const pgpKey = v.strictObject({
 
 const sshKey = v.strictObject({
   file: v.optional(filePath),
-  fingerprint: v.pipe(v.string(), v.regex(/^SHA256:[A-Za-z0-9+/]{43}$/, 'a fingerprint as ssh-keygen -l prints it: SHA256:...')),
+  fingerprint: v.pipe(
+    v.string(),
+    v.regex(/^SHA256:[A-Za-z0-9+/]{43}$/, 'a fingerprint as ssh-keygen -l prints it: SHA256:...'),
+  ),
 });
 
 const person = { name: personName, affiliation: v.optional(line), ssh: v.optional(sshKey) } as const;
@@ -130,7 +133,9 @@ export function participantFaults(script: CommonScript, custodians: readonly Cus
 export function snapshotScriptFaults(script: CommonScript): string[] {
   return [
     ...participantFaults(script),
-    ...(script.namespace === undefined ? [] : ['namespace: not supported, because a snapshot covers the cluster and all its namespaces']),
+    ...(script.namespace === undefined
+      ? []
+      : ['namespace: not supported, because a snapshot covers the cluster and all its namespaces']),
   ];
 }
 
@@ -144,6 +149,7 @@ export function sizeFaults(script: {
   const faults: string[] = [];
   if (custodians.length !== shares) faults.push(`shares is ${shares}, but ${custodians.length} custodians are listed`);
   if (threshold > shares) faults.push('the threshold is larger than the number of shares');
-  if (threshold === 1 && shares > 1) faults.push('a threshold of 1 requires shares: 1; the server rejects any other number');
+  if (threshold === 1 && shares > 1)
+    faults.push('a threshold of 1 requires shares: 1; the server rejects any other number');
   return faults;
 }

@@ -68,7 +68,8 @@ function misspelt(text: Uint8Array, length: number, single: boolean): readonly [
   if (length === 44) {
     const wrong = text.findIndex((character, index) => !isBase64(character) || (character === 0x3d && index < 43));
     if (wrong >= 0) return [`character ${wrong + 1} of 44 is not base64`, ALIKE];
-    if (text[43] === 0x3d) return single ? ['character 43 of 44 is not valid base64 in that position', ALIKE] : withoutX();
+    if (text[43] === 0x3d)
+      return single ? ['character 43 of 44 is not valid base64 in that position', ALIKE] : withoutX();
   }
   return [`the input has ${length} characters, but a share has 66 in hexadecimal or 44 in base64`, COUNT];
 }

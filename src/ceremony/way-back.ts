@@ -64,7 +64,10 @@ async function startAndCancel(run: Run, session: Session, { what, purpose, path,
   const before = await mustRead(session, path);
   if (before['started'] === true && wasTestInterrupted(run.events, { purpose, path }) && before['progress'] === 0) {
     await cancel(session, path, before);
-    await run.record({ event: 'note', text: `cancelled ${what}, which this ceremony had started before it was interrupted` });
+    await run.record({
+      event: 'note',
+      text: `cancelled ${what}, which this ceremony had started before it was interrupted`,
+    });
   } else if (before['started'] === true) {
     throw new QuorateError('no-way-back', `cannot test ${what}: one is already in progress`, {
       hint: `Find out who started it. Resume this ceremony when it has finished, or cancel it: ${cancelCommand(session.peer, path, nonceOf(before))}`,

@@ -19,8 +19,7 @@ export const namespaceOption = {
 export const loginOption = {
   login: {
     value: 'METHOD,...',
-    description:
-      'auth method and its settings, as under auth in quorate.yaml: jwt,role=ci,variable=ID_TOKEN',
+    description: 'auth method and its settings, as under auth in quorate.yaml: jwt,role=ci,variable=ID_TOKEN',
   },
 } as const;
 

@@ -73,7 +73,8 @@ export async function runCommandLine(
       if (error.code === 'commander.help') return asksForHelp ? EXIT.done : EXIT.usage;
     }
     const forgotten = end === -1 && failure !== undefined;
-    const known = error instanceof CommanderError ? await usageError(error, { table, words: own, path, forgotten }) : error;
+    const known =
+      error instanceof CommanderError ? await usageError(error, { table, words: own, path, forgotten }) : error;
     throw known instanceof QuorateError && failure !== undefined ? known.endingWith(failure) : known;
   }
 }

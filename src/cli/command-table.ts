@@ -50,7 +50,7 @@ export const COMMANDS: Readonly<Record<string, Entry>> = {
         load: () => import('../hsm/commands/rotate.ts'),
       },
       plugin: {
-        summary: "Install quorate-kms, the seal plugin for OpenBao",
+        summary: 'Install quorate-kms, the seal plugin for OpenBao',
         load: () => import('../hsm/commands/plugin.ts'),
       },
     },
@@ -195,7 +195,7 @@ export const COMMANDS: Readonly<Record<string, Entry>> = {
         load: () => import('../ceremony/commands/custodian/paper.ts'),
       },
       'enroll': {
-        summary: 'Add your existing share to a cluster\'s roster',
+        summary: "Add your existing share to a cluster's roster",
         load: () => import('../ceremony/commands/custodian/enroll.ts'),
       },
       'sign': {
@@ -222,7 +222,10 @@ export const COMMANDS: Readonly<Record<string, Entry>> = {
     group: 'Give secrets to jobs and services',
     summary: 'Issue and revoke short-lived database credentials',
     commands: {
-      'creds': { summary: 'Issue a credential, and print it or write it to a file', load: () => import('../database/commands/creds.ts') },
+      'creds': {
+        summary: 'Issue a credential, and print it or write it to a file',
+        load: () => import('../database/commands/creds.ts'),
+      },
       'exec': {
         summary: 'Run a program with a credential, and revoke it on exit',
         failure: 125,
@@ -374,7 +377,7 @@ export const COMMANDS: Readonly<Record<string, Entry>> = {
     summary: 'Prove that no identity can read too many key shares',
     commands: {
       export: {
-        summary: 'Export a cluster\'s policies and identities, signed',
+        summary: "Export a cluster's policies and identities, signed",
         load: () => import('../wallet/commands/separation/export.ts'),
       },
       prove: {
@@ -397,7 +400,7 @@ export const COMMANDS: Readonly<Record<string, Entry>> = {
         load: () => import('../edge/commands/check.ts'),
       },
       refresh: {
-        summary: 'Update HAProxy\'s IP and country blocklists',
+        summary: "Update HAProxy's IP and country blocklists",
         load: () => import('../edge/commands/refresh.ts'),
       },
     },
@@ -407,7 +410,7 @@ export const COMMANDS: Readonly<Record<string, Entry>> = {
     summary: 'Generate systemd, Kubernetes and HAProxy configuration',
     commands: {
       systemd: {
-        summary: "Generate a systemd unit for an MPC node or quorate watch",
+        summary: 'Generate a systemd unit for an MPC node or quorate watch',
         load: () => import('../wallet/commands/deploy/systemd.ts'),
       },
       kubernetes: {
@@ -415,7 +418,7 @@ export const COMMANDS: Readonly<Record<string, Entry>> = {
         load: () => import('../wallet/commands/deploy/kubernetes.ts'),
       },
       haproxy: {
-        summary: "Generate HAProxy, listener and rate limit configuration",
+        summary: 'Generate HAProxy, listener and rate limit configuration',
         load: () => import('../edge/commands/haproxy.ts'),
       },
     },

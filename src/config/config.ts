@@ -13,7 +13,10 @@ import { haveOwnNames, namespacePath, shareName, walletSchema } from './wallets.
 /** The name that is looked for in the working folder when no `--config` is given. */
 export const CONFIG_FILE = 'quorate.yaml';
 
-const name = v.pipe(v.string(), v.regex(/^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/, 'expected only letters, digits, dots and dashes'));
+const name = v.pipe(
+  v.string(),
+  v.regex(/^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/, 'expected only letters, digits, dots and dashes'),
+);
 const whole = v.pipe(v.number(), v.integer(), v.minValue(0));
 
 const address = v.pipe(
@@ -25,7 +28,10 @@ const peer = v.strictObject({
   name,
   address,
   'pin': v.optional(
-    v.pipe(v.string(), v.regex(/^sha256:[0-9a-f]{64}$/, 'expected sha256: followed by 64 lower-case hexadecimal digits')),
+    v.pipe(
+      v.string(),
+      v.regex(/^sha256:[0-9a-f]{64}$/, 'expected sha256: followed by 64 lower-case hexadecimal digits'),
+    ),
   ),
   'server-name': v.optional(serverName),
 });

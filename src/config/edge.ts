@@ -19,7 +19,10 @@ const host = v.pipe(
 /** As a configuration of HAProxy or of a server can hold it. */
 const file = v.pipe(v.string(), v.regex(/^[\w./+@-]+$/, 'expected a path without spaces or special characters'));
 /** Of the servers' API, without `/v1/`; a star at its end stands for anything. */
-const apiPath = v.pipe(v.string(), v.regex(/^[\w.-]+(?:\/[\w.-]+)*(?:\/?\*)?$/, 'expected a path such as auth/approle'));
+const apiPath = v.pipe(
+  v.string(),
+  v.regex(/^[\w.-]+(?:\/[\w.-]+)*(?:\/?\*)?$/, 'expected a path such as auth/approle'),
+);
 
 const limit = (perMinute: number) =>
   v.optional(
@@ -38,7 +41,10 @@ const listName = v.pipe(
   v.regex(/^(?!(?:countries|trial)$)[a-z0-9][a-z0-9-]{0,62}$/, 'expected only lower-case letters, digits and dashes'),
 );
 const codes = v.optional(
-  v.pipe(v.array(v.pipe(v.string(), v.regex(/^[A-Z]{2}$/, 'expected a two-letter upper-case country code, such as DE'))), v.minLength(1)),
+  v.pipe(
+    v.array(v.pipe(v.string(), v.regex(/^[A-Z]{2}$/, 'expected a two-letter upper-case country code, such as DE'))),
+    v.minLength(1),
+  ),
 );
 
 /** Whom the proxies refuse: networks in files that something else keeps up to date. */
@@ -76,10 +82,16 @@ const clients = v.strictObject({
 
 /** Where the servers are pods. */
 const pods = v.strictObject({
-  namespace: v.pipe(v.string(), v.regex(/^[a-z0-9][a-z0-9-]{0,62}$/, 'expected only lower-case letters, digits and dashes')),
+  namespace: v.pipe(
+    v.string(),
+    v.regex(/^[a-z0-9][a-z0-9-]{0,62}$/, 'expected only lower-case letters, digits and dashes'),
+  ),
   labels: v.pipe(
     v.record(v.string(), v.string()),
-    v.check((labels) => Object.keys(labels).length > 0, 'at least one label is required, or every pod in the namespace would match'),
+    v.check(
+      (labels) => Object.keys(labels).length > 0,
+      'at least one label is required, or every pod in the namespace would match',
+    ),
   ),
 });
 

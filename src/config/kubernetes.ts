@@ -10,7 +10,10 @@ export const serverName = v.pipe(
 export const kubernetesSchema = v.strictObject({
   /** Required, so that `kubectl config use-context` cannot send shares to another cluster. */
   'context': v.pipe(v.string(), v.regex(/^[ -~]{1,253}$/, 'expected a context name from kubectl config get-contexts')),
-  'namespace': v.pipe(v.string(), v.regex(/^[a-z0-9][a-z0-9-]{0,62}$/, 'expected only lower-case letters, digits and dashes')),
+  'namespace': v.pipe(
+    v.string(),
+    v.regex(/^[a-z0-9][a-z0-9-]{0,62}$/, 'expected only lower-case letters, digits and dashes'),
+  ),
   'selector': v.pipe(
     v.string(),
     v.regex(/^[\w!][\w./=!(), -]{0,999}$/, 'expected a label selector such as app.kubernetes.io/name=vault'),

@@ -6,7 +6,10 @@ import { isFileContent } from '../core/secret-shapes.ts';
 const PART = '[A-Za-z0-9][A-Za-z0-9._-]{0,63}';
 const mount = v.pipe(
   v.string(),
-  v.regex(new RegExp(`^${PART}(?:/${PART}){0,4}$`), "expected the auth method's mount path: letters, digits, dots, dashes and slashes"),
+  v.regex(
+    new RegExp(`^${PART}(?:/${PART}){0,4}$`),
+    "expected the auth method's mount path: letters, digits, dots, dashes and slashes",
+  ),
 );
 const name = v.pipe(v.string(), v.regex(new RegExp(`^${PART}$`), 'expected only letters, digits, dots and dashes'));
 /** A setting that names a file. */
@@ -66,7 +69,10 @@ const cert = v.pipe(
     certificate: v.optional(path),
     key: v.optional(path),
   }),
-  v.check((one) => (one.certificate === undefined) === (one.key === undefined), 'set both certificate and key, or neither'),
+  v.check(
+    (one) => (one.certificate === undefined) === (one.key === undefined),
+    'set both certificate and key, or neither',
+  ),
 );
 
 /** How to log in: `auth` in `quorate.yaml`, and what `--login` says in one line. */
@@ -118,7 +124,9 @@ export function parseLogin(line: string, folder: string, option = '--login'): Au
   for (const part of parts) {
     const [, key, value] = /^([a-z-]+)=(.+)$/.exec(part) ?? [];
     if (key === undefined || value === undefined || Object.hasOwn(settings, key)) {
-      throw new QuorateError('usage', `${option} must have the form METHOD,NAME=VALUE,... without repeated names`, { hint: HINT });
+      throw new QuorateError('usage', `${option} must have the form METHOD,NAME=VALUE,... without repeated names`, {
+        hint: HINT,
+      });
     }
     settings[key] = value;
   }
@@ -129,7 +137,9 @@ export function parseLogin(line: string, folder: string, option = '--login'): Au
     const [key] = at ?? [];
     if (key === undefined) return own;
     const setting = String(key.key);
-    return setting === 'method' || !/^[a-z-]{1,30}$/.test(setting) ? 'unknown auth method or setting' : `${setting}: ${own}`;
+    return setting === 'method' || !/^[a-z-]{1,30}$/.test(setting)
+      ? 'unknown auth method or setting'
+      : `${setting}: ${own}`;
   });
   throw new QuorateError('usage', `invalid ${option}: ${faults.join('; ')}`, { hint: HINT });
 }

@@ -27,7 +27,10 @@ const custodian = v.strictObject({
   /** The key that signs this custodian's drills and remote receipts. */
   ssh: v.optional(
     v.strictObject({
-      fingerprint: v.pipe(v.string(), v.regex(/^SHA256:[A-Za-z0-9+/]{43}$/, 'expected a fingerprint as printed by ssh-keygen -l: SHA256:...')),
+      fingerprint: v.pipe(
+        v.string(),
+        v.regex(/^SHA256:[A-Za-z0-9+/]{43}$/, 'expected a fingerprint as printed by ssh-keygen -l: SHA256:...'),
+      ),
     }),
   ),
 });

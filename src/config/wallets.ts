@@ -10,7 +10,10 @@ const mount = v.pipe(
   v.regex(/^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/, 'expected a mount name: letters, digits, dots and dashes'),
 );
 /** Names of wallets, nodes and roles: they become segments of paths, and need no escaping in a policy. */
-export const shareName = v.pipe(v.string(), v.regex(/^[a-z0-9][a-z0-9-]{0,62}$/, 'expected only lower-case letters, digits and dashes'));
+export const shareName = v.pipe(
+  v.string(),
+  v.regex(/^[a-z0-9][a-z0-9-]{0,62}$/, 'expected only lower-case letters, digits and dashes'),
+);
 const text = v.pipe(v.string(), v.minLength(1));
 const texts = v.pipe(v.array(text), v.minLength(1));
 const duration = v.pipe(v.string(), v.regex(DURATION, 'expected a duration such as 90s, 15m or 1h30m'));
@@ -103,7 +106,10 @@ export function walletSchema<A extends v.GenericSchema>(auth: A) {
           'tls-root': v.optional(
             v.pipe(
               v.string(),
-              v.regex(/^[A-Za-z0-9+/]{200,8000}={0,2}$/, 'expected a certificate as printed by quorate node tls --root'),
+              v.regex(
+                /^[A-Za-z0-9+/]{200,8000}={0,2}$/,
+                'expected a certificate as printed by quorate node tls --root',
+              ),
             ),
           ),
           /** How the node itself logs in; an operator logs in as the cluster says. */

@@ -6,7 +6,10 @@ import { authSchema, path, withAbsoluteFiles } from './logins.ts';
 /** What `quorate.yaml` says of `quorate watch`: which logs it follows, whom it tells, and what is to be expected. */
 
 const text = v.pipe(v.string(), v.minLength(1));
-const name = v.pipe(v.string(), v.regex(/^[a-z][a-z0-9-]{0,62}$/, 'expected only lower-case letters, digits and dashes'));
+const name = v.pipe(
+  v.string(),
+  v.regex(/^[a-z][a-z0-9-]{0,62}$/, 'expected only lower-case letters, digits and dashes'),
+);
 /** A date, which means its first moment in UTC, or a date and time. */
 const time = v.pipe(
   v.string(),
@@ -62,7 +65,10 @@ export const watchSchema = v.strictObject({
   'auth': v.optional(authSchema),
   'alertmanager': v.optional(
     v.strictObject({
-      'address': v.pipe(v.string(), v.regex(/^https?:\/\/[^\s?#@]+$/, 'expected an address such as http://127.0.0.1:9093')),
+      'address': v.pipe(
+        v.string(),
+        v.regex(/^https?:\/\/[^\s?#@]+$/, 'expected an address such as http://127.0.0.1:9093'),
+      ),
       'ca': v.optional(path),
       /** For a proxy in front of it that wants one. */
       'token-file': v.optional(path),

@@ -75,7 +75,8 @@ async function requestChild(
   if (isForbidden(reply)) return 'forbidden';
   if (reply.status !== 200) throw refusal('the server', `POST ${path}`, reply);
   const { client_token: text, lease_duration: seconds = 0, accessor } = partOf(reply, 'auth');
-  if (typeof text !== 'string') throw new QuorateError('server-response', `the response from ${path} contains no token`);
+  if (typeof text !== 'string')
+    throw new QuorateError('server-response', `the response from ${path} contains no token`);
   const child = openChildToken(parent, Secret.fromText(text), Number(seconds) * 1000, String(accessor));
   try {
     if (!isTokenSubstituted(await requestSelf(child.session, options), String(accessor))) return child;

@@ -44,7 +44,8 @@ export interface StoredEntry {
   readonly entry: Entry | undefined;
 }
 
-const HINT = 'Run quorate db setup with idempotency: true to create the mounts and policies that idempotency keys need.';
+const HINT =
+  'Run quorate db setup with idempotency: true to create the mounts and policies that idempotency keys need.';
 
 /** The entry of one key of one identity: a login reads and writes those of its own entity, and no other. */
 export class IdempotencyStore {
@@ -71,9 +72,13 @@ export class IdempotencyStore {
     if (reply.status !== 200) throw refusal('the server', `GET ${path}`, reply);
     const entity = payloadOf(reply)['entity_id'];
     if (typeof entity !== 'string' || entity === '') {
-      throw new QuorateError('usage', 'idempotency keys need a token with an identity entity, and this token has none', {
-        hint: 'Log in with an auth method such as AppRole or JWT. Root tokens and manually created tokens have no entity.',
-      });
+      throw new QuorateError(
+        'usage',
+        'idempotency keys need a token with an identity entity, and this token has none',
+        {
+          hint: 'Log in with an auth method such as AppRole or JWT. Root tokens and manually created tokens have no entity.',
+        },
+      );
     }
     const name = createHash('sha256').update(JSON.stringify(of)).digest('hex');
     return new IdempotencyStore(caller, entity, `${entity}/${name}`, hint);

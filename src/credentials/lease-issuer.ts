@@ -130,7 +130,11 @@ async function logInForReplacement(
 }
 
 function cannotRevoke(name: string): QuorateError {
-  return new QuorateError('denied', `no credential was requested for ${name}, because this token would be unable to revoke it`, {
-    hint: 'Add to the token\'s policy: path "sys/leases/revoke" { capabilities = ["update"] }. Also allow auth/token/create, so that the credential is revoked soon after a crash.',
-  });
+  return new QuorateError(
+    'denied',
+    `no credential was requested for ${name}, because this token would be unable to revoke it`,
+    {
+      hint: 'Add to the token\'s policy: path "sys/leases/revoke" { capabilities = ["update"] }. Also allow auth/token/create, so that the credential is revoked soon after a crash.',
+    },
+  );
 }

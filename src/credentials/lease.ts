@@ -37,7 +37,8 @@ interface LeaseRequest {
   readonly lostHint?: string;
 }
 
-const LOST_HINT = 'If a credential was created, it stays valid until it expires, or until the requesting token expires or is revoked.';
+const LOST_HINT =
+  'If a credential was created, it stays valid until it expires, or until the requesting token expires or is revoked.';
 
 /**
  * Requests a dynamic secret. The request is sent once, because each one creates another secret.

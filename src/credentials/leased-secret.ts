@@ -104,7 +104,11 @@ export function openStoredToken(session: TokenSession, { token }: Members): Leas
 export async function revokeClaim(session: TokenSession, content: Members): Promise<void> {
   const token = openStoredToken(session, content);
   if (token === undefined || (await discardToken(token))) return;
-  throw new QuorateError('idempotency-busy', 'another job left a credential for this idempotency key, and revoking it failed', {
-    hint: "Try again: that job's token must be revoked first.",
-  });
+  throw new QuorateError(
+    'idempotency-busy',
+    'another job left a credential for this idempotency key, and revoking it failed',
+    {
+      hint: "Try again: that job's token must be revoked first.",
+    },
+  );
 }

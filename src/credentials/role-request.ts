@@ -38,7 +38,9 @@ export function parseRole(
   for (const part of parts) {
     const [, name, value] = /^([a-z-]+)=(.+)$/.exec(part) ?? [];
     if (name === undefined || value === undefined || !known.includes(name)) {
-      throw new QuorateError('usage', `${option} has an unknown or malformed setting; use ROLE,NAME=VALUE,...`, { hint });
+      throw new QuorateError('usage', `${option} has an unknown or malformed setting; use ROLE,NAME=VALUE,...`, {
+        hint,
+      });
     }
     if (settings.has(name) && !lists.includes(name))
       warn?.(`${option} ${role} sets ${name} more than once: the last value is used`);

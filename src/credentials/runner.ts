@@ -113,7 +113,10 @@ class Runner {
     if (killAfterMs === undefined) return;
     const killAt = Date.now() + killAfterMs;
     void program.after(killAfterMs / 2, () => {
-      program.stop(killAt, 'the job was cancelled but the program is still running: killing it so that credentials can be revoked in time');
+      program.stop(
+        killAt,
+        'the job was cancelled but the program is still running: killing it so that credentials can be revoked in time',
+      );
     });
   }
 

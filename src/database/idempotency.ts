@@ -82,7 +82,11 @@ export async function endKey(caller: Caller, request: EndRequest): Promise<Ended
     throw unknownLease('for this idempotency key');
   }
   if ((await key.write('ended')) !== undefined) return ended;
-  throw new QuorateError('idempotency-busy', 'the credential was revoked, but another job is using this idempotency key', {
-    hint: 'Run the command again once that job is done.',
-  });
+  throw new QuorateError(
+    'idempotency-busy',
+    'the credential was revoked, but another job is using this idempotency key',
+    {
+      hint: 'Run the command again once that job is done.',
+    },
+  );
 }

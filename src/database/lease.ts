@@ -78,8 +78,7 @@ export const explainRenewal: ExplainRenewal = (reply, id) => {
 const STATEMENTS = "The role's SQL statements failed. Compare them with the setup file: quorate db setup FILE --check.";
 /** PostgreSQL's words, where a role takes its rights from a group that is not there. */
 const NO_GROUP = /\(SQLSTATE 42704\)/;
-const GROUP =
-  "Create the group that holds the role's privileges: quorate db setup FILE --account-sql prints the SQL.";
+const GROUP = "Create the group that holds the role's privileges: quorate db setup FILE --account-sql prints the SQL.";
 const ACCOUNT_REFUSED =
   "Nothing was issued. The database rejects the connection's account. Check that it exists with the password in the setup's password file; quorate db setup FILE --new-password sends that password to the server.";
 

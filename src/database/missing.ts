@@ -68,7 +68,9 @@ function denied(mount: string, role: string, isThere: boolean, names: readonly s
   const policies = names.length === 0 ? 'of this token' : `of this token (${names.join(', ')})`;
   const rule = `path "${mount}/creds/${role}" { capabilities = ["read"] }`;
   return new QuorateError('denied', `no policy ${policies} allows reading ${mount}/creds/${role}`, {
-    hint: isThere ? `Add to a policy: ${rule}` : `Check that the database secrets engine is mounted at ${mount} (--mount). If so, add to a policy: ${rule}`,
+    hint: isThere
+      ? `Add to a policy: ${rule}`
+      : `Check that the database secrets engine is mounted at ${mount} (--mount). If so, add to a policy: ${rule}`,
   });
 }
 

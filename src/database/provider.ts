@@ -135,8 +135,12 @@ async function assertProvable(place: Place | undefined, credential: Credential):
     await (await enter(await place.databases(), place.target, credential)).close();
   } catch (error) {
     if (!isQuorateError(error)) throw error;
-    throw new QuorateError(error.code, `the program was not started, because the test login for --prove failed: ${error.message}`, {
-      hint: `${error.hint ?? ''} Use --prove-at to check at another address.`.trim(),
-    });
+    throw new QuorateError(
+      error.code,
+      `the program was not started, because the test login for --prove failed: ${error.message}`,
+      {
+        hint: `${error.hint ?? ''} Use --prove-at to check at another address.`.trim(),
+      },
+    );
   }
 }

@@ -61,10 +61,11 @@ export async function refresh(
       } else {
         findings.push(ok(about, size));
       }
-      if (strange > 0)
-        findings.push(warning(about, `skipped ${counted(strange, 'invalid entry', 'invalid entries')}`));
+      if (strange > 0) findings.push(warning(about, `skipped ${counted(strange, 'invalid entry', 'invalid entries')}`));
       if (tooWide.length > 0) {
-        findings.push(warning(about, `skipped networks that are too large to block: ${tooWide.slice(0, 5).join(', ')}`));
+        findings.push(
+          warning(about, `skipped networks that are too large to block: ${tooWide.slice(0, 5).join(', ')}`),
+        );
       }
     } catch (error) {
       keep(error instanceof Error ? error.message : 'cannot be read');

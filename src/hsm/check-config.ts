@@ -14,7 +14,13 @@ import {
   withEnvironment,
 } from './server-config.ts';
 import type { Server } from './stanza.ts';
-import { type GivenSetting, readConfiguration, type SealSettings, inspectConfiguration, type SettingProblem } from './kms/configuration.ts';
+import {
+  type GivenSetting,
+  readConfiguration,
+  type SealSettings,
+  inspectConfiguration,
+  type SettingProblem,
+} from './kms/configuration.ts';
 
 const PIN_CHECK = { code: 'pin', subject: 'PIN' };
 
@@ -74,7 +80,11 @@ export function checkConfig(
   const findings: Finding[] = [];
   if (config.seals.length === 0) {
     findings.push(
-      fault('seal', 'there is no seal stanza, so the server would use Shamir shares', 'Generate one with quorate hsm config.'),
+      fault(
+        'seal',
+        'there is no seal stanza, so the server would use Shamir shares',
+        'Generate one with quorate hsm config.',
+      ),
     );
   }
   findings.push(...severalSeals(config, active, server));
@@ -158,7 +168,11 @@ function pluginFindings(
     // "cannot register several versions of plugin" (OpenBao 2.7.2)
     const places = [...others, plugin].map((one) => one.place).join(', ');
     findings.push(
-      fault('plugin', `there is more than one plugin "kms" "${plugin.name}" stanza (${places})`, 'Keep only one of these stanzas.'),
+      fault(
+        'plugin',
+        `there is more than one plugin "kms" "${plugin.name}" stanza (${places})`,
+        'Keep only one of these stanzas.',
+      ),
     );
   }
   if (pluginDirectory === undefined) {
@@ -170,12 +184,20 @@ function pluginFindings(
     if (plugin.image === undefined) findings.push(fault('plugin', `command is missing (${plugin.place})`));
   } else if (plugin.command.includes('/')) {
     findings.push(
-      fault('plugin', `command contains a / (${plugin.place})`, 'Set command to the name of a file in plugin_directory.'),
+      fault(
+        'plugin',
+        `command contains a / (${plugin.place})`,
+        'Set command to the name of a file in plugin_directory.',
+      ),
     );
   }
   if (!/^[0-9a-f]{64}$/i.test(plugin.sha256 ?? '')) {
     findings.push(
-      fault('plugin', `sha256sum is not a SHA-256 digest (${plugin.place})`, 'Use the value that quorate hsm plugin install prints.'),
+      fault(
+        'plugin',
+        `sha256sum is not a SHA-256 digest (${plugin.place})`,
+        'Use the value that quorate hsm plugin install prints.',
+      ),
     );
   }
   return findings;
@@ -195,8 +217,9 @@ function settingFindings(found: SealFound, server: Server, known: Environment): 
 function serverSealFindings(seal: SealEntry, server: Server): SettingFinding[] {
   const { settings, place } = seal;
   const reportMissing = (missingSetting: string, detail = ''): SettingFinding => ({
-...fault('seal', `${missingSetting} is missing${detail} (${place})`),
-missingSetting });
+    ...fault('seal', `${missingSetting} is missing${detail} (${place})`),
+    missingSetting,
+  });
   const known = server === 'vault' ? [...PKCS11_KEYS, ...SEVERAL_KEYS] : PKCS11_KEYS;
   const unknown = [...settings.keys()].filter((key) => !known.includes(key));
   const { hmacKey, untried } = serverSeal(seal, server);
@@ -298,5 +321,11 @@ function idleKeyLabel({ settings, place }: SealEntry): readonly Finding[] {
   const tokens = new Set([...settings.keys()].flatMap((key) => /^(token\d+)_/.exec(key)?.[1] ?? []));
   if (tokens.size === 0 || !settings.has('key_label')) return [];
   if (![...tokens].every((token) => (settings.get(`${token}_key_label`) ?? '') !== '')) return [];
-  return [warning('seal', `key_label is not used: each token has its own (${place})`, 'Remove either the shared key_label or the per-token ones.')];
+  return [
+    warning(
+      'seal',
+      `key_label is not used: each token has its own (${place})`,
+      'Remove either the shared key_label or the per-token ones.',
+    ),
+  ];
 }

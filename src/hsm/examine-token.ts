@@ -65,12 +65,15 @@ export async function examineToken(
     const as = user === undefined ? '' : `for ${user.name}: `;
     // A library shows no tokens to somebody who may not open their files or devices, or does not start.
     const isHidden = user !== undefined && ['hsm-token-missing', 'hsm-library-invalid'].includes(error.code);
-    const rights = isHidden ? ` If it works for you, check that ${user.name} can access the token's files and devices.` : '';
+    const rights = isHidden
+      ? ` If it works for you, check that ${user.name} can access the token's files and devices.`
+      : '';
     const isToCome = own?.generates === true && error.code === 'hsm-key-missing';
     const toCome = isToCome ? ' A new server creates it when it is initialised (generate_key).' : '';
-    findings.push(
-      { ...fault(about, `${as}${error.message} [${error.code}]`, `${error.hint ?? ''}${rights}${toCome}` || undefined), error: error.code },
-    );
+    findings.push({
+      ...fault(about, `${as}${error.message} [${error.code}]`, `${error.hint ?? ''}${rights}${toCome}` || undefined),
+      error: error.code,
+    });
   }
   return findings;
 }
@@ -79,11 +82,7 @@ async function examineFile(about: CheckId, path: string, { user }: ExamineTools)
   const file = await factsOf(path);
   if (file === undefined || user === undefined || may('read', file, user)) return [];
   return [
-    fault(
-      about,
-      `${user.name} cannot read ${path}`,
-      `Give the user read access, or add the user to the file's group.`,
-    ),
+    fault(about, `${user.name} cannot read ${path}`, `Give the user read access, or add the user to the file's group.`),
   ];
 }
 
@@ -97,7 +96,9 @@ async function examinePin(
       source.kind === 'environment' ? `the server's environment (${source.name})` : 'the configuration, or BAO_HSM_PIN';
     // Such a server reads no file; of a PIN in its configuration the check of that has warned.
     if (own !== undefined) return source.kind === 'environment' ? [ok(PIN_CHECK, `read from ${where}`)] : [];
-    return [warning(PIN_CHECK, `read from ${where}`, 'Use pin_file, preferably with a systemd credential: a file is safer.')];
+    return [
+      warning(PIN_CHECK, `read from ${where}`, 'Use pin_file, preferably with a systemd credential: a file is safer.'),
+    ];
   }
   const file = await factsOf(source.path);
   // Whoever reads the PIN next says so where there is none.
@@ -112,7 +113,8 @@ async function examinePin(
       ),
     ];
   }
-  if ((file.mode & 0o007) !== 0) return [fault(PIN_CHECK, `${source.path} is world-readable`, `chmod 600 ${source.path}`)];
+  if ((file.mode & 0o007) !== 0)
+    return [fault(PIN_CHECK, `${source.path} is world-readable`, `chmod 600 ${source.path}`)];
   if (user !== undefined && !may('read', file, user)) {
     return [fault(PIN_CHECK, `${user.name} cannot read ${source.path}`, `chown ${user.name} ${source.path}`)];
   }

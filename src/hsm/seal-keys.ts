@@ -63,16 +63,12 @@ export async function findKey(session: RemoteSession, choice: KeyChoice): Promis
     });
   }
   if (others.length > 0) {
-    throw new QuorateError(
-      'hsm-key-ambiguous',
-      `${fitting.length} keys match: ${describeKeyChoice(choice)}`,
-      {
-        hint: `Choose one by its id: ${fitting
-          .slice(0, NAMED)
-          .map(({ id }) => id)
-          .join(', ')}.`,
-      },
-    );
+    throw new QuorateError('hsm-key-ambiguous', `${fitting.length} keys match: ${describeKeyChoice(choice)}`, {
+      hint: `Choose one by its id: ${fitting
+        .slice(0, NAMED)
+        .map(({ id }) => id)
+        .join(', ')}.`,
+    });
   }
   return key;
 }
@@ -215,13 +211,14 @@ function faultsOf(key: KeyInfo, publicKey: KeyInfo | undefined, isKept: boolean)
   const wide = WIDE.filter((flag) => flags[flag] === true && !(opensOthers && flag === 'wrap'));
   if (wide.length > 0) faults.push(keyWarning(`it is also allowed to ${wide.join(', ')}`));
   if (type === 'AES') {
-    if (flags.encrypt !== true || flags.decrypt !== true) faults.push(unfit('it is not allowed to both encrypt and decrypt'));
+    if (flags.encrypt !== true || flags.decrypt !== true)
+      faults.push(unfit('it is not allowed to both encrypt and decrypt'));
     if (bits !== undefined && bits < AES_WANTED) faults.push(keyWarning(`it has ${bits} bits; AES-256 is recommended`));
   } else if (type === 'RSA') {
     if (flags.decrypt !== true) faults.push(unfit('it is not allowed to decrypt'));
     // quorate-kms makes the public key of what the private one tells; OpenBao's own plugins want the object.
     if (publicKey === undefined)
-      faults.push(keyWarning("its public key is not on this token, but the built-in pkcs11 seals need it"));
+      faults.push(keyWarning('its public key is not on this token, but the built-in pkcs11 seals need it'));
     if (bits !== undefined && bits < RSA_LEAST) faults.push(unfit(`the key size of ${bits} bits is too small`));
     else if (bits !== undefined && bits < RSA_WANTED)
       faults.push(keyWarning(`it has ${bits} bits; 3072 or more are recommended`));

@@ -149,7 +149,9 @@ async function mustRefuse(what: string, work: () => Promise<Uint8Array>): Promis
 }
 
 const untrustworthy = (what: string): QuorateError =>
-  new QuorateError('hsm-failed', what, { hint: 'Do not use this token for a seal, and report the problem to its vendor.' });
+  new QuorateError('hsm-failed', what, {
+    hint: 'Do not use this token for a seal, and report the problem to its vendor.',
+  });
 
 const flipped = (bytes: Uint8Array, at: number): Uint8Array =>
   bytes.map((byte, index) => (index === at ? byte ^ 1 : byte));

@@ -136,7 +136,8 @@ async function removeEmpty(folder: string, standing = ''): Promise<void> {
 async function readKept(folder: string): Promise<KeptCluster> {
   const file = join(folder, KEPT_FILE);
   const parsed = v.safeParse(v.pipe(v.string(), v.parseJson(), schema), await readText(file));
-  if (!parsed.success) throw new QuorateError('file-invalid', `${file} is not a valid state file of quorate rehearse --keep`);
+  if (!parsed.success)
+    throw new QuorateError('file-invalid', `${file} is not a valid state file of quorate rehearse --keep`);
   if (parsed.output.folder !== folder) {
     throw new QuorateError('file-invalid', `${file} belongs to a cluster in another folder`, {
       hint: 'The folder was moved or copied. Stop the cluster in its original folder.',

@@ -64,7 +64,9 @@ async function start(
         await cluster.start(0, recovery).catch((error: unknown) => {
           if (!isQuorateError(error, 'program-failed')) throw error;
           const advice =
-            seal === undefined ? '' : 'Check the seal configuration, and pass each variable that it needs with --seal-env. ';
+            seal === undefined
+              ? ''
+              : 'Check the seal configuration, and pass each variable that it needs with --seal-env. ';
           throw new QuorateError(error.code, `${NAME} does not start in recovery mode`, {
             hint: `${advice}${error.hint ?? ''}`,
           });

@@ -95,7 +95,10 @@ export class Watchdog {
     return new Promise((resolve, reject) => {
       this.#input.write(`${line}\n`, (error) => {
         if (error == null) resolve();
-        else reject(new QuorateError('program-failed', 'the watchdog process that stops the temporary servers has exited'));
+        else
+          reject(
+            new QuorateError('program-failed', 'the watchdog process that stops the temporary servers has exited'),
+          );
       });
     });
   }

@@ -93,7 +93,10 @@ export async function storeFields(
     }
     if (version === read.version && isRecord(data)) return { ...data, ...fields };
     // A write of ours that is still on its way comes too late now.
-    throw new QuorateError('secret-conflict', `another client changed ${place.mount}/${place.path} during the rotation`);
+    throw new QuorateError(
+      'secret-conflict',
+      `another client changed ${place.mount}/${place.path} during the rotation`,
+    );
   };
   try {
     await retry(() => amendVersioned(watched, place, change), {

@@ -43,7 +43,8 @@ export function connectPeer(settings: PeerSettings): Peer {
 
   const server = async (options?: CallOptions): Promise<Server> => {
     if (known === undefined) await sealStatus({ signal: options?.signal });
-    if (known === undefined) throw new QuorateError('bug', 'the server type is unknown after a successful status request');
+    if (known === undefined)
+      throw new QuorateError('bug', 'the server type is unknown after a successful status request');
     return known;
   };
 
@@ -87,7 +88,9 @@ export function connectPeer(settings: PeerSettings): Peer {
     async leader(options) {
       const reply = await client.call({ ...options, ...toCall(apiCall('leader')) });
       if (reply.status === 503) {
-        throw new QuorateError('sealed', `${name} is sealed and cannot report the active node`, { hint: 'Unseal it first.' });
+        throw new QuorateError('sealed', `${name} is sealed and cannot report the active node`, {
+          hint: 'Unseal it first.',
+        });
       }
       return readLeader(name, success(name, 'GET', 'sys/leader', reply).body);
     },
@@ -126,9 +129,13 @@ async function identify(client: VaultClient, sealStatus: ServerReply, options?: 
 }
 
 function noNamespaces(name: string): QuorateError {
-  return new QuorateError('server-unsupported', `${name} does not support namespaces, and would use the root namespace`, {
-    hint: 'Namespaces require OpenBao 2.3 or later, or HashiCorp Vault Enterprise. Omit the namespace.',
-  });
+  return new QuorateError(
+    'server-unsupported',
+    `${name} does not support namespaces, and would use the root namespace`,
+    {
+      hint: 'Namespaces require OpenBao 2.3 or later, or HashiCorp Vault Enterprise. Omit the namespace.',
+    },
+  );
 }
 
 async function initialise(
@@ -195,9 +202,13 @@ function initError(name: string, reply: ServerReply): QuorateError {
 
 function replyLost(name: string, error?: unknown): QuorateError {
   const why = isQuorateError(error) ? `: ${error.message}` : '';
-  return new QuorateError('init-reply-lost', `the init request was sent to ${name}, but no complete response arrived${why}`, {
-    hint: 'If quorate status shows the server as initialised, its key shares are lost: stop it, wipe its storage and start again.',
-  });
+  return new QuorateError(
+    'init-reply-lost',
+    `the init request was sent to ${name}, but no complete response arrived${why}`,
+    {
+      hint: 'If quorate status shows the server as initialised, its key shares are lost: stop it, wipe its storage and start again.',
+    },
+  );
 }
 
 // Texts observed on OpenBao 2.7.2 and Vault 1.14.0; both put the cause of a failed unsealing into an error line.

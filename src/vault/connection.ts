@@ -151,10 +151,22 @@ const NETWORK: Readonly<Record<string, readonly [said: string, hint: string]>> =
     'has a host name that does not resolve',
     'Check the spelling of the host name, and the DNS and VPN settings of this machine.',
   ],
-  EAI_AGAIN: ['has a host name that DNS temporarily cannot resolve', 'Check that this machine is online, and try again.'],
-  EHOSTUNREACH: ['cannot be reached from this network', 'Check whether a VPN is required, or a firewall blocks the connection.'],
-  ENETUNREACH: ['cannot be reached from this network', 'Check that this machine is online, and whether a VPN is required.'],
-  ENOENT: ['has no socket at this path', 'Check that the server is running and that its listener uses this socket path.'],
+  EAI_AGAIN: [
+    'has a host name that DNS temporarily cannot resolve',
+    'Check that this machine is online, and try again.',
+  ],
+  EHOSTUNREACH: [
+    'cannot be reached from this network',
+    'Check whether a VPN is required, or a firewall blocks the connection.',
+  ],
+  ENETUNREACH: [
+    'cannot be reached from this network',
+    'Check that this machine is online, and whether a VPN is required.',
+  ],
+  ENOENT: [
+    'has no socket at this path',
+    'Check that the server is running and that its listener uses this socket path.',
+  ],
   EACCES: ['denies this user access to its socket', "Check the socket's permissions and group."],
 };
 

@@ -27,18 +27,26 @@ export async function findStore(asker: Asker, path: string, options: CallOptions
   const reply = await asker.request(method, asked, undefined, options);
   const data = dataOf(reply.body);
   if (reply.errors.some((line) => PREFLIGHT.test(line))) {
-    throw new QuorateError('denied', `the token's policies do not allow reading ${path}, or no KV secrets engine is mounted there`, {
-      hint: `Start the path with the mount, as for ${serverCli()} kv get. To list the mounts, run ${serverCli()} secrets list.`,
-    });
+    throw new QuorateError(
+      'denied',
+      `the token's policies do not allow reading ${path}, or no KV secrets engine is mounted there`,
+      {
+        hint: `Start the path with the mount, as for ${serverCli()} kv get. To list the mounts, run ${serverCli()} secrets list.`,
+      },
+    );
   }
   if (reply.status !== 200 || !isRecord(data) || typeof data['path'] !== 'string') {
     throw refusal('the server', `GET ${asked}`, reply);
   }
   const store = storeOf(data['path'], data);
   if (store !== undefined) return store;
-  throw new QuorateError('server-error', `the secrets engine at ${data['path'].replace(/\/$/, '')} is not a KV engine`, {
-    hint: 'Certificates, SSH and database credentials have separate options: see quorate help exec.',
-  });
+  throw new QuorateError(
+    'server-error',
+    `the secrets engine at ${data['path'].replace(/\/$/, '')} is not a KV engine`,
+    {
+      hint: 'Certificates, SSH and database credentials have separate options: see quorate help exec.',
+    },
+  );
 }
 
 /** All that this login may see something of. @throws QuorateError `denied`, `server-error`, `sealed`. */

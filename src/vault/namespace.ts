@@ -130,9 +130,13 @@ function namespacePeer(server: Peer, namespace: string, logIn: () => Promise<Ses
   const sealStatus = async (options?: CallOptions): Promise<SealStatus> => {
     const status = await server.sealStatus(options);
     if (status.sealed || !status.initialised) {
-      throw new QuorateError('not-ready', `the server ${name} is ${status.initialised ? 'sealed' : 'not initialised'}`, {
-        hint: 'Unseal the cluster before its namespaces: quorate unseal.',
-      });
+      throw new QuorateError(
+        'not-ready',
+        `the server ${name} is ${status.initialised ? 'sealed' : 'not initialised'}`,
+        {
+          hint: 'Unseal the cluster before its namespaces: quorate unseal.',
+        },
+      );
     }
     const reply = await ask(...apiCall('readNamespaceSealStatus', { name: child }), undefined, options);
     if (isMissing(reply)) return { ...status, ...NOT_THERE };
@@ -215,9 +219,13 @@ async function create(
     });
   } catch (error) {
     if (!isQuorateError(error) || !seen.sent) throw error;
-    throw new QuorateError('init-reply-lost', `the request to create namespace ${namespace} was sent to ${name}, but no response arrived`, {
-      hint: 'If the namespace exists now, its key shares are lost.',
-    });
+    throw new QuorateError(
+      'init-reply-lost',
+      `the request to create namespace ${namespace} was sent to ${name}, but no response arrived`,
+      {
+        hint: 'If the namespace exists now, its key shares are lost.',
+      },
+    );
   }
   if (says(reply, 'cannot modify existing namespace')) {
     throw new QuorateError('already-initialised', `the namespace ${namespace} already exists`, {
@@ -264,9 +272,13 @@ function namespaceRefusal(name: string, method: Method, path: string, namespace:
  * it after a restart, whose mounts the server then tries to read with the wrong key (OpenBao 2.7.2).
  */
 function notLoaded(name: string, namespace: string): QuorateError {
-  return new QuorateError('server-error', `the shares for ${namespace} are correct, but ${name} cannot load the namespace's contents`, {
-    hint: "OpenBao 2.7.2 fails this way if the namespace contains another sealable namespace. Keep the data, and check the server's log.",
-  });
+  return new QuorateError(
+    'server-error',
+    `the shares for ${namespace} are correct, but ${name} cannot load the namespace's contents`,
+    {
+      hint: "OpenBao 2.7.2 fails this way if the namespace contains another sealable namespace. Keep the data, and check the server's log.",
+    },
+  );
 }
 
 function says(reply: Reply, text: string): boolean {

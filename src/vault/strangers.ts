@@ -25,7 +25,11 @@ export function refuseStranger(name: string, address: Address, reply: Reply, isP
     });
   }
   if (!PAGES.includes(status) || !String(headers['content-type']).startsWith('text/html')) return;
-  throw new QuorateError('server-response', `${name} returned a web page instead of an API response (status ${status})`, {
-    hint: 'A load balancer, an authenticating proxy or another program responded. Use the address of the OpenBao or Vault server itself.',
-  });
+  throw new QuorateError(
+    'server-response',
+    `${name} returned a web page instead of an API response (status ${status})`,
+    {
+      hint: 'A load balancer, an authenticating proxy or another program responded. Use the address of the OpenBao or Vault server itself.',
+    },
+  );
 }

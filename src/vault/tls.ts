@@ -226,9 +226,13 @@ async function secureContext(settings: PeerSettings, ca: readonly string[] | und
       }
     });
   } catch {
-    throw new QuorateError('file-invalid', `${clientCertificate} and ${clientKey} are not a matching certificate and key`, {
-      hint: 'Both files must be PEM, and the key must not have a passphrase.',
-    });
+    throw new QuorateError(
+      'file-invalid',
+      `${clientCertificate} and ${clientKey} are not a matching certificate and key`,
+      {
+        hint: 'Both files must be PEM, and the key must not have a passphrase.',
+      },
+    );
   } finally {
     key.wipe();
   }

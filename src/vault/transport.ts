@@ -154,11 +154,15 @@ export class Transport {
     reply.body.fill(0);
     const second = target === undefined ? undefined : await this.#exchange(request, target, signal);
     if (second !== undefined && !REDIRECTS.has(second.status)) return second;
-    throw new QuorateError('server-redirect', `${this.#settings.name} responded with a redirect that quorate does not follow`, {
-      hint: isPod
-        ? POD_HINTS.redirect
-        : "quorate connects to each peer directly. Use the peer's address, not a load balancer's.",
-    });
+    throw new QuorateError(
+      'server-redirect',
+      `${this.#settings.name} responded with a redirect that quorate does not follow`,
+      {
+        hint: isPod
+          ? POD_HINTS.redirect
+          : "quorate connects to each peer directly. Use the peer's address, not a load balancer's.",
+      },
+    );
   }
 
   /** The new target within the same origin and API, or undefined for any other. */
@@ -274,7 +278,8 @@ function collect(incoming: IncomingMessage, name: string): Promise<Uint8Array> {
     incoming.on('data', (chunk: Uint8Array) => {
       chunks.push(chunk);
       size += chunk.length;
-      if (size > LARGEST_REPLY) reject(new QuorateError('server-response', `${name} sent a response larger than 32 MiB`));
+      if (size > LARGEST_REPLY)
+        reject(new QuorateError('server-response', `${name} sent a response larger than 32 MiB`));
     });
     incoming.once('error', reject);
     incoming.once('close', () => {

@@ -25,7 +25,8 @@ function findPathProblem(path: string, operations: readonly string[] | undefined
   const isListOnly = operations?.every((one) => one === 'list') ?? false;
   if (isListOnly && !/[/*]$/.test(path)) return 'the path of a list request ends with a slash';
   if (isListOnly && /^[^/]+\/data\//.test(path)) return 'KV secrets are listed under metadata/';
-  if (path.endsWith('/') && operations?.includes('list') === false) return 'paths match exactly; add * to match a prefix';
+  if (path.endsWith('/') && operations?.includes('list') === false)
+    return 'paths match exactly; add * to match a prefix';
   return NEVER_LOGGED.find(([pattern]) => pattern.test(path))?.[1];
 }
 

@@ -108,6 +108,7 @@ export function watchSeals(
       if (isOpen(survey)) open.set(name, now);
     }
     rekeys.meet(surveys);
-    if (surveys.length > 0) judge(LEADERLESS, 'cluster', isLeaderless(surveys) ? 'the cluster has no active node' : undefined, GRACE);
+    if (surveys.length > 0)
+      judge(LEADERLESS, 'cluster', isLeaderless(surveys) ? 'the cluster has no active node' : undefined, GRACE);
   };
 }

@@ -45,7 +45,10 @@ describe('the stanza of a script that migrates a seal', () => {
     ],
     [{ 'old-stanza': printed }, 'old-stanza: contains no seal "static" block'],
     [{ stanza: 'seal "quorate-kms" {' }, 'stanza:1:21: a closing } is missing'],
-    [{ stanza: printed.replace('lib', 'pin').replace('/x.so', '0a'.repeat(32)) }, 'appears to contain a key or a token'],
+    [
+      { stanza: printed.replace('lib', 'pin').replace('/x.so', '0a'.repeat(32)) },
+      'appears to contain a key or a token',
+    ],
   ])('has the seal, and no secret: %j', async (stanzas, fault) => {
     await expect(load(stanzas)).rejects.toMatchObject({
       code: 'document-invalid',

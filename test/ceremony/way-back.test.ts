@@ -20,7 +20,11 @@ it.each([
   ['a test without a result', [start(GENERATION)], true],
   ['a finished test', [start(GENERATION), finish(GENERATION)], false],
   ['an interrupted test of another operation', [start(ROTATION)], false],
-  ['an interrupted test and a later test of another operation', [start(GENERATION), start(ROTATION), finish(ROTATION)], true],
+  [
+    'an interrupted test and a later test of another operation',
+    [start(GENERATION), start(ROTATION), finish(ROTATION)],
+    true,
+  ],
 ])('decides whether a running root token generation is its own after %s', (_name, events, expected) => {
   const lines = events.map((event, seq) => ({ ...event, seq, time: '2027-01-12T10:00:00.000Z', prev: 'none' }));
   expect(wasTestInterrupted(lines, GENERATION)).toBe(expected);

@@ -50,7 +50,9 @@ describe('text', () => {
 
   it('for a server is what the server would read', () => {
     expect(decodeExactly(Buffer.from('\ufeffa'), 'x')).toBe('\ufeffa');
-    expect(refusal(() => decodeExactly(Buffer.from('\ufeffa', 'utf16le'), 'x'))).toMatch(/UTF-16LE, which the server cannot read/);
+    expect(refusal(() => decodeExactly(Buffer.from('\ufeffa', 'utf16le'), 'x'))).toMatch(
+      /UTF-16LE, which the server cannot read/,
+    );
   });
 
   it('as a word has no blanks around it', () => {

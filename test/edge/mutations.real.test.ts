@@ -102,7 +102,11 @@ describe(`quorate edge check against a broken edge, before three peers of ${SERV
     expectResult(await check(config), outcome, label);
   }
 
-  function expectResult({ status, outcomes }: Awaited<ReturnType<typeof check>>, outcome: Outcome, label: string): void {
+  function expectResult(
+    { status, outcomes }: Awaited<ReturnType<typeof check>>,
+    outcome: Outcome,
+    label: string,
+  ): void {
     expect.soft(outcomes, label).toContainEqual(outcome);
     expect.soft(status === 0, `${label}: ${JSON.stringify(outcomes)}`).toBe('untested' in outcome);
   }
@@ -218,13 +222,15 @@ describe(`quorate edge check against a broken edge, before three peers of ${SERV
   });
 
   it('reports each broken line of the listeners', async () => {
-await expectOutcomes(() => {
-    const standby = edge.edge.frontends.find(({ peer }) => peer !== scene.active)?.peer;
-    // With a TLS error at the active node the login may already fail, depending on the order of the peers.
-return brokenListeners.filter(
-      ({ peer, outcome }) => peer === ('fault' in outcome && outcome.fault === 'door' ? standby : scene.active),
-    ).map((one) => ({ ...one, config: edge.config.replaceAll(`:${one.correctPort} `, `:${one.port} `) }));
-});
+    await expectOutcomes(() => {
+      const standby = edge.edge.frontends.find(({ peer }) => peer !== scene.active)?.peer;
+      // With a TLS error at the active node the login may already fail, depending on the order of the peers.
+      return brokenListeners
+        .filter(
+          ({ peer, outcome }) => peer === ('fault' in outcome && outcome.fault === 'door' ? standby : scene.active),
+        )
+        .map((one) => ({ ...one, config: edge.config.replaceAll(`:${one.correctPort} `, `:${one.port} `) }));
+    });
   });
 
   it('reports an exemption or another quota that lifts a limit', async () => {

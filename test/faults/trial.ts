@@ -213,7 +213,9 @@ async function isTold(lab: Lab, nonce: string, known: number, gaveUp: boolean): 
   const texts = await Promise.all(
     (await lab.records()).map((name) => readFile(join(lab.desk, name, 'record.jsonl'), 'utf8')),
   );
-  const own = texts.slice(known).some((text) => text.includes(gaveUp ? nonce : `abandoned root token generation (nonce ${nonce})`));
+  const own = texts
+    .slice(known)
+    .some((text) => text.includes(gaveUp ? nonce : `abandoned root token generation (nonce ${nonce})`));
   return own || texts.slice(0, known).some((text) => text.includes(nonce));
 }
 

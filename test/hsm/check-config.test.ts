@@ -33,7 +33,8 @@ function faults(
   const isEnvironmentKnown = env !== 'unknown';
   const known = isEnvironmentKnown ? env : KNOWN;
   return checkConfig(config(text), server, known, { isEnvironmentKnown })
-    .findings.map(toFindingJson).filter(({ level }) => level !== 'ok')
+    .findings.map(toFindingJson)
+    .filter(({ level }) => level !== 'ok')
     .map(({ level, text: said }) => `${level}: ${said}`);
 }
 

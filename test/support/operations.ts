@@ -130,7 +130,9 @@ export async function compareWithAuditLogs(desk: OperationsDesk, { cluster }: Li
   const { stdout } = await desk.run('ceremony', 'verify', folder, ...logs, '--format', 'json');
   const findings = at(JSON.parse(stdout), 'findings') as readonly { readonly outcome: string; readonly text: string }[];
   if (!findings.some(({ text }) => text.includes('in the logs'))) throw new Error(`no call was compared: ${stdout}`);
-  return findings.flatMap(({ outcome, text }) => (outcome === 'fail' && /\blog|without a ceremony record/.test(text) ? [text] : []));
+  return findings.flatMap(({ outcome, text }) =>
+    outcome === 'fail' && /\blog|without a ceremony record/.test(text) ? [text] : [],
+  );
 }
 
 export const unwrap = (text: string): string => text.replaceAll(/\s+/g, ' ');

@@ -119,8 +119,7 @@ function checkNames(
 /** What was made is ended by then; what could not be is said. */
 function interrupted(findings: readonly Finding[]): QuorateError {
   const left = findings.filter(({ code, severity }) => code === 'end' && severity === 'error');
-  if (left.length === 0)
-    return new QuorateError('cancelled', 'interrupted; no test credential is still valid');
+  if (left.length === 0) return new QuorateError('cancelled', 'interrupted; no test credential is still valid');
   return new QuorateError('lease-unrevoked', `interrupted: ${left.map(({ message }) => message).join('; ')}`, {
     hint: left
       .map(({ fix }) => fix ?? '')

@@ -22,9 +22,7 @@ import { QuorateError } from '../../core/errors.ts';
 
 /** `quorate access setup FILE`: makes the roles and authorities of a reviewed file, or tells how they differ. */
 export const command = defineCommand({
-  arguments: [
-    { name: 'FILE', description: 'the setup file: roles, their capabilities and networks, and CAs' },
-  ],
+  arguments: [{ name: 'FILE', description: 'the setup file: roles, their capabilities and networks, and CAs' }],
   options: {
     'check': { description: 'only compare; exit 5 if the server differs from the file' },
     'yes': { description: 'apply the changes without asking' },
@@ -102,7 +100,9 @@ async function abilitiesOf(
   const live = (await session.read(readPath('readAclPolicy', { name: 'default' }), { signal })) as object | null;
   const checksPolicies = live !== null && 'cas_required' in live;
   if (!checksPolicies && setup['check-and-set'].policies) {
-    output.warn('this server does not support check-and-set for policies: any token with write access can overwrite them');
+    output.warn(
+      'this server does not support check-and-set for policies: any token with write access can overwrite them',
+    );
   }
   const { flavour, version } = server;
   const limited = (method: string): string =>

@@ -54,14 +54,16 @@ export async function examineCertificate(
 
 const firstOf = (text: string): X509Certificate => {
   const [pem] = certificatesIn(Buffer.from(text));
-  if (pem === undefined) throw new QuorateError('server-response', "the server's response lacks the certificate or its CA certificate");
+  if (pem === undefined)
+    throw new QuorateError('server-response', "the server's response lacks the certificate or its CA certificate");
   return new X509Certificate(pem);
 };
 
 function judgeLeaf(leaf: X509Certificate, authority: X509Certificate, domain: string): readonly Finding[] {
   const now = Date.now();
   const faults: Finding[] = [];
-  if (leaf.checkHost(domain) === undefined) faults.push(fault('certificate', `the certificate is not valid for ${domain}`));
+  if (leaf.checkHost(domain) === undefined)
+    faults.push(fault('certificate', `the certificate is not valid for ${domain}`));
   if (!leaf.checkIssued(authority) || !leaf.verify(authority.publicKey)) {
     faults.push(fault('certificate', 'the certificate is not signed by the CA that the server returned'));
   }
@@ -91,7 +93,11 @@ async function judgeAuthority(
   const until = `the CA certificate expires in ${showDuration(left)}`;
   if (left < ttl) {
     return [
-      fault('authority', `${until}, so requests with a TTL of ${showDuration(ttl)} are rejected`, 'Renew the CA certificate.'),
+      fault(
+        'authority',
+        `${until}, so requests with a TTL of ${showDuration(ttl)} are rejected`,
+        'Renew the CA certificate.',
+      ),
     ];
   }
   return [left < SOON ? warning('authority', until, 'Renew the CA certificate.') : ok('authority', String(name))];

@@ -77,7 +77,9 @@ async function tryKey(session: Session, key: EncryptionKey): Promise<readonly Fi
     const { signature } = await use('sign', { input: value });
     const { valid } = await use('verify', { input: value, signature });
     return [
-      valid === true ? ok('use', 'signing and verification work') : fault('use', 'the key failed to verify its own signature'),
+      valid === true
+        ? ok('use', 'signing and verification work')
+        : fault('use', 'the key failed to verify its own signature'),
     ];
   }
   const { ciphertext } = await use('encrypt', { plaintext: value });

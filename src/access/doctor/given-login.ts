@@ -25,9 +25,13 @@ export function readGiven(
       ({ name, method, mount }) => name === auth.role && method === auth.method && mount === auth.mount,
     );
     if (role === undefined || given.has(role.name)) {
-      throw new QuorateError('usage', '--try must match the name, method and mount of a role in the setup file, once per role', {
-        hint: HINT,
-      });
+      throw new QuorateError(
+        'usage',
+        '--try must match the name, method and mount of a role in the setup file, once per role',
+        {
+          hint: HINT,
+        },
+      );
     }
     const networks = role.network ?? network;
     const way =

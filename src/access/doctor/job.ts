@@ -84,7 +84,11 @@ export async function examineJob(request: ExamineRequest, role: AccessRole): Pro
           return [
             ...(await compareRights(session, accessor, role.allow)),
             ...missed.map(({ text, values }) =>
-              fault('rights', `the role grants access to ${text}`, `Allow ${values} in the setup file, then run quorate access setup.`),
+              fault(
+                'rights',
+                `the role grants access to ${text}`,
+                `Allow ${values} in the setup file, then run quorate access setup.`,
+              ),
             ),
           ];
         })),
@@ -165,5 +169,7 @@ async function findLeftovers(role: RoleKeys): Promise<readonly Finding[]> {
     const text = `key ${accessor} is from another run of this command and is valid until ${new Date(expires).toISOString()}`;
     return [warning('key', text, `If no other run is in progress: ${fix}`)];
   });
-  return findings.length > 0 ? findings : [ok('leftovers', `no leftover test keys among the role's ${keys.length} keys`)];
+  return findings.length > 0
+    ? findings
+    : [ok('leftovers', `no leftover test keys among the role's ${keys.length} keys`)];
 }

@@ -44,7 +44,8 @@ export async function tryLogin(peer: Peer, tokens: MadeTokens, { what, networks,
       return { finding: ok('login', text) };
     }
     login.session.close();
-    if (login.accessor === undefined) throw new QuorateError('server-response', 'the login response has no token accessor');
+    if (login.accessor === undefined)
+      throw new QuorateError('server-response', 'the login response has no token accessor');
     tokens.add(login.accessor);
     return { accessor: login.accessor, finding: ok('login', `${what} can log in from this machine`) };
   } catch (error) {

@@ -71,7 +71,8 @@ export async function compareRights(session: Session, accessor: string, rules: R
     }
   }
   const clear = expected.size - unclear.length;
-  if (findings.length === 0 && clear > 0) findings.push(ok('rights', `capabilities match the setup file on ${counted(clear, 'path', 'paths')}`));
+  if (findings.length === 0 && clear > 0)
+    findings.push(ok('rights', `capabilities match the setup file on ${counted(clear, 'path', 'paths')}`));
   if (unclear.length > 0) {
     const text = `paths with templates or overlapping rules were not compared: ${unclear.join(', ')}`;
     findings.push(warning('rights', text));

@@ -33,7 +33,9 @@ export async function examineSsh(
       faults.push(fault('certificate', text));
     }
     if (authority !== fingerprintOf((await publicKeyOf(session, mount, signal)) ?? '')) {
-      faults.push(fault('certificate', `the certificate is signed by ${authority}, which is not the CA key of ${mount}`));
+      faults.push(
+        fault('certificate', `the certificate is signed by ${authority}, which is not the CA key of ${mount}`),
+      );
     }
     if (from > Date.now() || until < Date.now()) {
       const text = `the certificate is valid only from ${new Date(from).toISOString()} to ${new Date(until).toISOString()}`;

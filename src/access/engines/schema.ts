@@ -76,9 +76,10 @@ const ssh = v.strictObject({
           v.array(v.pipe(v.string(), v.regex(/^[A-Za-z0-9_][A-Za-z0-9_.@-]*$/, 'a user name'))),
           v.minLength(1),
         ),
-        extensions: v.optional(v.array(v.pipe(v.string(), v.regex(/^[a-z][a-zA-Z0-9@.-]*$/, 'an SSH extension such as permit-pty'))), [
-          'permit-pty',
-        ]),
+        extensions: v.optional(
+          v.array(v.pipe(v.string(), v.regex(/^[a-z][a-zA-Z0-9@.-]*$/, 'an SSH extension such as permit-pty'))),
+          ['permit-pty'],
+        ),
         /** At most. */
         ttl: seconds,
       }),

@@ -119,7 +119,8 @@ function requestOf(
     async make(signal) {
       const made = await session.write(asking, { common_name: name, key_ref: OWN }, { signal, repeatable: true });
       const { csr } = (made ?? {}) as { readonly csr?: unknown };
-      if (typeof csr !== 'string') throw new QuorateError('server-response', `the response from ${asking} contains no CSR`);
+      if (typeof csr !== 'string')
+        throw new QuorateError('server-response', `the response from ${asking} contains no CSR`);
       await createWhole(file, `${csr.trim()}\n`);
     },
   });

@@ -107,9 +107,13 @@ function matchByCertificate(
       settled.set(first[0], { name: first[0].name, ...one.place });
     } else {
       const names = same.map(([{ name }]) => name).join(' or ');
-      throw new QuorateError('preflight-failed', `cannot identify the peer at ${one.place.address}: it may be ${names}`, {
-        hint: 'Give the addresses of all peers, each with --address.',
-      });
+      throw new QuorateError(
+        'preflight-failed',
+        `cannot identify the peer at ${one.place.address}: it may be ${names}`,
+        {
+          hint: 'Give the addresses of all peers, each with --address.',
+        },
+      );
     }
   }
 }

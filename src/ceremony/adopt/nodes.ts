@@ -117,7 +117,8 @@ export const bare = (address: string): string => address.replace(/^[a-z]+:\/\//,
 
 /** Nothing for what is refused, or has no place on this storage. @throws QuorateError `sealed`. */
 function payload(reply: Reply): Readonly<Record<string, unknown>> {
-  if (reply.status === 503) throw new QuorateError('sealed', 'the cluster was sealed while its members were being listed');
+  if (reply.status === 503)
+    throw new QuorateError('sealed', 'the cluster was sealed while its members were being listed');
   return reply.status === 200 ? payloadOf(reply) : {};
 }
 

@@ -18,7 +18,11 @@ export async function diagnoseReplication(surveys: readonly PeerSurvey[], signal
     if (state !== 'standby' || start === undefined || start >= target) return false;
     const hasMoved = async (): Promise<boolean> =>
       (await peer.leader({ signal }).catch(assertFault))?.appliedIndex !== start;
-    return !(await pollUntil(hasMoved, Boolean, { timeoutMs: REPLICATION_TIMEOUT_MS, intervalMs: POLL_INTERVAL_MS, signal }));
+    return !(await pollUntil(hasMoved, Boolean, {
+      timeoutMs: REPLICATION_TIMEOUT_MS,
+      intervalMs: POLL_INTERVAL_MS,
+      signal,
+    }));
   };
   const stalled = await Promise.all(surveys.map(isStalled));
   const names = surveys.filter((_, index) => stalled[index]).map(({ peer }) => peer.name);

@@ -39,10 +39,12 @@ export const command = defineCommand({
     'pin': clusterOptions.pin,
     ...kubernetesOptions,
     ...loginOption,
-    'own-login': { description: 'create no AppRole for ceremonies: operators use their own token, with the "ceremony" policy' },
+    'own-login': {
+      description: 'create no AppRole for ceremonies: operators use their own token, with the "ceremony" policy',
+    },
     'audit-file': {
       value: 'PATH',
-      description: "path for a file audit device, if there is none; without it, --yes enables no audit device",
+      description: 'path for a file audit device, if there is none; without it, --yes enables no audit device',
     },
     ...remoteCustodiansOption,
     'check': { description: 'change nothing; exit 5 if anything is missing' },
@@ -50,7 +52,10 @@ export const command = defineCommand({
   },
   examples: [
     { command: 'quorate adopt', text: 'the cluster at VAULT_ADDR or BAO_ADDR; asks before making changes' },
-    { command: 'quorate adopt --address https://vault-1.example:8200 --ca ca.pem', text: 'the cluster at this address' },
+    {
+      command: 'quorate adopt --address https://vault-1.example:8200 --ca ca.pem',
+      text: 'the cluster at this address',
+    },
     { command: 'quorate adopt --kube-namespace vault --ca ca.pem', text: 'a cluster installed by a Helm chart' },
     { command: 'quorate adopt --remote-custodians yes', text: 'enables tickets for remote custodians, at any time' },
     { command: 'quorate adopt --check', text: 'for a nightly job: exit 5 if anything is missing' },

@@ -49,7 +49,10 @@ export function acceptedFindings(values: {
 }): ReadonlyMap<string, string> {
   const { accept = [], reason } = values;
   if (accept.length > 0 && (reason ?? '').trim() === '') {
-    throw new QuorateError('usage', '--accept needs --reason, which the record keeps as the reason for accepting a failed check');
+    throw new QuorateError(
+      'usage',
+      '--accept needs --reason, which the record keeps as the reason for accepting a failed check',
+    );
   }
   return new Map(accept.map((code) => [code, reason ?? '']));
 }

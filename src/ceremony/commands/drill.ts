@@ -6,7 +6,10 @@ export const command = defineCommand({
   arguments: [{ name: 'SCRIPT', optional: true, description: 'a reviewed drill script' }],
   options: quorumOptions,
   examples: [
-    { command: 'quorate drill', text: 'a threshold of custodians submit their shares; the roster records who was verified' },
+    {
+      command: 'quorate drill',
+      text: 'a threshold of custodians submit their shares; the roster records who was verified',
+    },
     { command: 'quorate drill ceremonies/drill.yaml', text: 'from a reviewed script' },
   ],
   run: (context, values, [file]) =>

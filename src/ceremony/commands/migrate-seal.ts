@@ -16,7 +16,10 @@ export const command = defineCommand({
   },
   examples: [
     { command: 'quorate migrate-seal ceremonies/migrate-seal.yaml', text: 'from a reviewed script' },
-    { command: 'quorate migrate-seal --from shamir --to quorate-kms --stanza seal.hcl', text: 'from a Shamir seal to auto-unseal with an HSM' },
+    {
+      command: 'quorate migrate-seal --from shamir --to quorate-kms --stanza seal.hcl',
+      text: 'from a Shamir seal to auto-unseal with an HSM',
+    },
     { command: 'quorate migrate-seal --from quorate-kms --to shamir', text: 'back to a Shamir seal' },
   ],
   async run(context, values, [file]) {

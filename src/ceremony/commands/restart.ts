@@ -10,7 +10,10 @@ export const command = defineCommand({
       value: 'COMMAND',
       description: 'a shell command that restarts $QUORATE_PEER at $QUORATE_PEER_HOST (default: ask an operator)',
     },
-    'to-version': { value: 'VERSION', description: 'for an upgrade: the version that every peer must report afterwards' },
+    'to-version': {
+      value: 'VERSION',
+      description: 'for an upgrade: the version that every peer must report afterwards',
+    },
     'only': { value: 'PEER', repeat: true, description: 'restart only this peer (default: all)' },
     'timeout': { value: 'SECONDS', description: 'how long to wait for each peer to restart (default: 300)' },
     ...wholeClusterOptions,

@@ -59,7 +59,9 @@ export function createRoomProofs(
   async function proveElsewhere(issued: IssuedShare): Promise<ShareProof | undefined> {
     explain(`Send ${issued.holder} the file above. On their own machine they run:`);
     output.say(`    quorate custodian decrypt ${quoteShellWord(basename(issued.file))} --proof`);
-    const line = await prompts.text('Proof printed by that command (empty: go back):', { expects: { start: PROOF_START } });
+    const line = await prompts.text('Proof printed by that command (empty: go back):', {
+      expects: { start: PROOF_START },
+    });
     if (line === '') return undefined;
     const { x, salt, sha256 } = (await import('../proof.ts')).parseProof(line, issued);
     return { x, salt, sha256, how: "proof from the custodian's own machine" };

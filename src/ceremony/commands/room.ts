@@ -159,7 +159,8 @@ export function createRoom(context: Context, programs: Programs, options: RoomOp
       for (const field of fields) answers[field] = await prompts.text(`${field}:`, { check: fitsRecord });
       // Whoever types a word here has something to say, which would be lost.
       const check = (text: string): true | string =>
-        /^\s*(?:y|yes|ok|done)?\s*$/i.test(text) || 'Text typed here is not recorded. Press Enter to continue, or Ctrl-C to stop.';
+        /^\s*(?:y|yes|ok|done)?\s*$/i.test(text) ||
+        'Text typed here is not recorded. Press Enter to continue, or Ctrl-C to stop.';
       if (fields.length === 0) await prompts.text('Press enter when it is done', { expects: DONE, check });
       return answers;
     },

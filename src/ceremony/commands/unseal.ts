@@ -39,7 +39,10 @@ export const command = defineCommand({
   examples: [
     { command: 'quorate unseal', text: 'custodians enter their unseal key shares at a hidden prompt' },
     { command: 'quorate unseal --peer vault-3', text: 'unseals only this peer' },
-    { command: 'quorate unseal --namespace team/a', text: "unseals only this namespace, with its own custodians' shares" },
+    {
+      command: 'quorate unseal --namespace team/a',
+      text: "unseals only this namespace, with its own custodians' shares",
+    },
     {
       command: 'quorate unseal --share-file alice.pgp',
       text: "gpg decrypts Alice's share, then the other custodians are prompted",

@@ -25,9 +25,7 @@ function keyFaults(script: InitScript): string[] {
   }
   return [
     ...keyless.map((name) => `${name} has no OpenPGP key, so their share would leave the server in plaintext`),
-    ...(script['root-token'] === undefined && script.namespace === undefined
-      ? ['root-token has no OpenPGP key']
-      : []),
+    ...(script['root-token'] === undefined && script.namespace === undefined ? ['root-token has no OpenPGP key'] : []),
   ];
 }
 

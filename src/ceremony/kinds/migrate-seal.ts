@@ -33,7 +33,8 @@ export const migrateSeal: Kind<MigrateSealScript> = {
     const faults = [...participantFaults(script)];
     if (from === SHAMIR && to === SHAMIR)
       faults.push('from and to are both shamir: to issue new shares, use rotate-root-key');
-    if (to === SHAMIR && script.stanza !== undefined) faults.push('stanza: a Shamir seal has no stanza; remove this setting');
+    if (to === SHAMIR && script.stanza !== undefined)
+      faults.push('stanza: a Shamir seal has no stanza; remove this setting');
     if (from === SHAMIR && script['old-stanza'] !== undefined)
       faults.push('old-stanza: a Shamir seal has no stanza; remove this setting');
     const inStanza = to === SHAMIR ? [] : stanzaFaults('stanza', to, script.stanza);
@@ -41,7 +42,8 @@ export const migrateSeal: Kind<MigrateSealScript> = {
       ...(inStanza.length > 0 || (to === SHAMIR && script.stanza !== undefined) ? inStanza : trySealFaults(script)),
     );
     if (from !== SHAMIR) faults.push(...stanzaFaults('old-stanza', from, script['old-stanza']));
-    if (script.namespace !== undefined) faults.push('namespace: not supported, because a seal migration applies to the whole cluster');
+    if (script.namespace !== undefined)
+      faults.push('namespace: not supported, because a seal migration applies to the whole cluster');
     return faults;
   },
 
@@ -134,9 +136,13 @@ function retireStep(script: MigrateSealScript): Step {
       await assertOneCluster(run, run.cluster.peers, run.roster?.['cluster-id']);
       // The lock was written under the old seal.
       if (!(await withActive(run, (session) => holdsLock(run, session)))) {
-        throw new QuorateError('server-response', 'the ceremony lock taken before the migration is no longer held by this ceremony', {
-          hint: 'Another ceremony took it over, or this is not the migrated cluster. Compare its data with the snapshot.',
-        });
+        throw new QuorateError(
+          'server-response',
+          'the ceremony lock taken before the migration is no longer held by this ceremony',
+          {
+            hint: 'Another ceremony took it over, or this is not the migrated cluster. Compare its data with the snapshot.',
+          },
+        );
       }
       await run.record({
         event: 'check',
@@ -155,10 +161,7 @@ function retireStep(script: MigrateSealScript): Step {
 function notes({ from, to }: MigrateSealScript): readonly string[] {
   const snapshot = `This snapshot and all older ones need ${from === SHAMIR ? 'the shares and a Shamir seal' : `the old seal's key (${from})`}: keep that as long as you keep the snapshots.`;
   if (to === SHAMIR)
-    return [
-      'The shares are now unseal key shares: a restarted peer stays sealed until they are submitted.',
-      snapshot,
-    ];
+    return ['The shares are now unseal key shares: a restarted peer stays sealed until they are submitted.', snapshot];
   return [
     `The shares are now recovery key shares. They authorise operations but cannot decrypt the root key: without the seal's key (${to}) the cluster stays sealed. Keep a second key, or a backup if the key allows one.`,
     snapshot,

@@ -19,7 +19,9 @@ export const restart: Kind<RestartScript> = {
   schema: restartScript,
   faults: (script) => [
     ...participantFaults(script),
-    ...(script.namespace === undefined ? [] : ['namespace: not supported, because a restart applies to the whole cluster']),
+    ...(script.namespace === undefined
+      ? []
+      : ['namespace: not supported, because a restart applies to the whole cluster']),
   ],
   preflight: restartPreflight,
   // The shares are proved by a drill.

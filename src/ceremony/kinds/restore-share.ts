@@ -19,7 +19,9 @@ export const restoreShareKind: Kind<RestoreShareScript> = {
   schema: restoreShareScript,
   faults: (script) => [
     ...participantFaults(script),
-    ...(script.namespace === undefined ? [] : ["namespace: not supported here; the node's namespace is set in quorate.yaml"]),
+    ...(script.namespace === undefined
+      ? []
+      : ["namespace: not supported here; the node's namespace is set in quorate.yaml"]),
     ...(script.trial && script['go-back'] ? ['trial and go-back cannot be combined'] : []),
   ],
   preflight,
@@ -60,7 +62,11 @@ async function preflight(script: RestoreShareScript, run: PreflightRun): Promise
     ),
     subject.cluster === script.cluster
       ? passed('cluster', `${script.node} stores its shares in the cluster ${script.cluster}`)
-      : failed('cluster', `${script.node} does not store its shares in the cluster ${script.cluster}`, "Set cluster in the script to the node's cluster."),
+      : failed(
+          'cluster',
+          `${script.node} does not store its shares in the cluster ${script.cluster}`,
+          "Set cluster in the script to the node's cluster.",
+        ),
     ...(run.remote !== undefined && signers < threshold
       ? [
           failed(
@@ -98,7 +104,9 @@ function epochFindings(script: RestoreShareScript, { signed, committed, isInStor
   }
   if (epoch < committed) {
     const fix = `Use the backup of epoch ${committed}. If there is none, all nodes must revert: use --go-back.`;
-    return [failed('epoch', `this backup is from epoch ${epoch}, but the nodes have committed epoch ${committed}`, fix)];
+    return [
+      failed('epoch', `this backup is from epoch ${epoch}, but the nodes have committed epoch ${committed}`, fix),
+    ];
   }
   const fix = `Have an operator run quorate shares refresh ${script.wallet}. If every store is lost, accept this check.`;
   return [

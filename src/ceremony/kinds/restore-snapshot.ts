@@ -31,8 +31,12 @@ export const restoreSnapshot: Kind<RestoreSnapshotScript> = {
   schema: restoreSnapshotScript,
   faults: (script) => [
     ...snapshotScriptFaults(script),
-    ...(script['in-place'] && !script.join ? ['join: cannot be false for an in-place restore, which applies to all peers'] : []),
-    ...(script['in-place'] && script.peer !== undefined ? ['peer: cannot be set for an in-place restore, which goes to the active node'] : []),
+    ...(script['in-place'] && !script.join
+      ? ['join: cannot be false for an in-place restore, which applies to all peers']
+      : []),
+    ...(script['in-place'] && script.peer !== undefined
+      ? ['peer: cannot be set for an in-place restore, which goes to the active node']
+      : []),
   ],
   preflight: restorePreflight,
   // A drill proves the shares before standbys are restarted. The roster that counts depends on the snapshot.

@@ -86,12 +86,16 @@ export const rootToken: Kind<RootTokenScript> = {
   remoteNeeds: () => ({ usesRoster: true, operation: 'generate-root' }),
 
   steps: (script): readonly Step[] => [
-    needingLogin(lockStep, (run) => note(run, 'Without authentication, the ceremony lock is taken later, with the root token.')),
+    needingLogin(lockStep, (run) =>
+      note(run, 'Without authentication, the ceremony lock is taken later, with the root token.'),
+    ),
     needingLogin(freeingOnError(countStep()), recordServerTime),
     freeingOnError(planStep(script)),
     freeingOnError(useStep(script), leftNothing),
     needingLogin(freeingOnError(compareStep(), leftNothing), closeWithoutLogin),
-    needingLogin(unlockStep, (run) => note(run, 'Without authentication, the ceremony lock was held only while the root token was valid.')),
+    needingLogin(unlockStep, (run) =>
+      note(run, 'Without authentication, the ceremony lock was held only while the root token was valid.'),
+    ),
   ],
 };
 

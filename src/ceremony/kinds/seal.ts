@@ -43,9 +43,7 @@ export const seal: Kind<SealScript> = {
         code: 'reachable',
         severity: mute.length < surveys.length ? 'ok' : 'error',
         message: `${surveys.length - mute.length} of ${surveys.length} peers are reachable`,
-        ...(mute.length < surveys.length
-          ? {}
-          : { fix: 'Stop the servers, and leave those with auto-unseal stopped.' }),
+        ...(mute.length < surveys.length ? {} : { fix: 'Stop the servers, and leave those with auto-unseal stopped.' }),
       },
       ...byHandNotice(countStandbysToStop(surveys)),
       ...(await liveFindings(answering(run, surveys), surveys)),

@@ -45,7 +45,9 @@ export const unseal: Kind<UnsealScript> = {
     if (script.namespace === undefined) return faults;
     for (const entry of ['peers', 'namespaces'] as const) {
       if (script[entry] !== undefined)
-        faults.push(`${entry} cannot be combined with namespace: a namespace is unsealed on the active node, and standbys follow`);
+        faults.push(
+          `${entry} cannot be combined with namespace: a namespace is unsealed on the active node, and standbys follow`,
+        );
     }
     return faults;
   },
@@ -216,9 +218,13 @@ function refuseWhatSharesCannotOpen(surveys: readonly PeerSurvey[], sealed: read
   }
   const flavours = new Set(answering.flatMap(({ seal }) => (seal === undefined ? [] : [seal.flavour])));
   if (flavours.size > 1) {
-    throw new QuorateError('cluster-mismatch', `the peers run different products: ${[...flavours].sort().join(' and ')}`, {
-      hint: 'They cannot form one cluster. Check the addresses in quorate.yaml, or select the right peers with --peer.',
-    });
+    throw new QuorateError(
+      'cluster-mismatch',
+      `the peers run different products: ${[...flavours].sort().join(' and ')}`,
+      {
+        hint: 'They cannot form one cluster. Check the addresses in quorate.yaml, or select the right peers with --peer.',
+      },
+    );
   }
 }
 
@@ -237,9 +243,13 @@ export function wantsOf(
   const size = (threshold: number, shares: number): string => `${threshold} of ${shares}`;
   const kinds = new Set(sealed.map(({ seal }) => size(seal.threshold, seal.shares)));
   if (roster === undefined && kinds.size > 1) {
-    throw new QuorateError('cluster-mismatch', `the peers report different thresholds or share counts: ${[...kinds].sort().join(', ')}`, {
-      hint: 'Without a roster, quorate cannot tell which is correct. Unseal one peer at a time with --peer.',
-    });
+    throw new QuorateError(
+      'cluster-mismatch',
+      `the peers report different thresholds or share counts: ${[...kinds].sort().join(', ')}`,
+      {
+        hint: 'Without a roster, quorate cannot tell which is correct. Unseal one peer at a time with --peer.',
+      },
+    );
   }
   const follow = roster === undefined || (unlistedShare && kinds.size === 1);
   const expected = follow ? [...kinds][0] : size(roster.threshold, shareCount(roster));

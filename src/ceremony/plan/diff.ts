@@ -83,7 +83,8 @@ async function lookAt(session: Session, { path }: Action): Promise<There> {
 }
 
 function describe(one: Action, there: There): readonly string[] {
-  const state = there.kind === 'there' ? 'exists' : there.kind === 'absent' ? 'does not exist' : 'cannot be read in advance';
+  const state =
+    there.kind === 'there' ? 'exists' : there.kind === 'absent' ? 'does not exist' : 'cannot be read in advance';
   if (one.action === 'delete') return [there.kind === 'there' ? 'exists, will be deleted' : state];
   if (one.action === 'read') {
     if (there.kind !== 'there') return [state];

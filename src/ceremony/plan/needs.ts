@@ -31,7 +31,9 @@ export async function lacks(session: Session, plan: Plan, index: number): Promis
   const above = mountAbove(before, one.path);
   if (above?.one.action === 'write') return undefined;
   if (above !== undefined) {
-    return one.action === 'write' ? `${actionTitle(above.one, above.index)} removes the mount that this action needs` : undefined;
+    return one.action === 'write'
+      ? `${actionTitle(above.one, above.index)} removes the mount that this action needs`
+      : undefined;
   }
   if (one.path.startsWith('sys/audit/') && one.action !== 'delete') return lacksAudit(session, one);
   if (one.path.startsWith('sys/namespaces/') && (await isFreeVault(session))) {

@@ -59,7 +59,8 @@ export async function collectShares(
       // People may have taken their time.
       const now = await operation.status(run.signal);
       if (now.state !== 'collecting' || now.nonce !== before.nonce || now.progress !== progress) {
-        if (now.state === 'collecting') run.people.say(`  The progress on ${peer} has changed, so this share was not sent.`);
+        if (now.state === 'collecting')
+          run.people.say(`  The progress on ${peer} has changed, so this share was not sent.`);
         continue;
       }
       await last?.sending();

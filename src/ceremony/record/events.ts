@@ -103,7 +103,12 @@ const EVENTS = {
   'step.skipped': v.strictObject({ step: line, id: line, title: line, reason: spoken }),
   'step.done': v.strictObject({ step: line, id: line }),
   'request': v.strictObject({ step, peer: line, request: place, expected: facts, actual: facts }),
-  'people': v.strictObject({ step, say: spoken, fields: v.record(line, spoken), purpose: v.optional(v.literal('snapshot')) }),
+  'people': v.strictObject({
+    step,
+    say: spoken,
+    fields: v.record(line, spoken),
+    purpose: v.optional(v.literal('snapshot')),
+  }),
   'share.issued': v.strictObject({
     step,
     who: v.optional(line),

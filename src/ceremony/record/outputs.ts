@@ -67,7 +67,8 @@ type Sums =
 export function parseSums(text: string): Sums {
   const sums = new Map<string, string>();
   const lines = text.split('\n');
-  if (lines.pop() !== '') return { ok: false, line: lines.length + 1, message: 'the last line does not end with a newline' };
+  if (lines.pop() !== '')
+    return { ok: false, line: lines.length + 1, message: 'the last line does not end with a newline' };
   for (const [index, line] of lines.entries()) {
     const [, hex, name] = /^([0-9a-f]{64}) [ *](.+)$/.exec(line) ?? [];
     const at = { ok: false, line: index + 1 } as const;

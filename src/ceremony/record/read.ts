@@ -143,7 +143,8 @@ class Checker {
   #place(line: RecordLine): void {
     this.#envelope(line.seq, line.prev);
     if (this.#number === 1) this.#mode = line.mode;
-    else if (line.mode !== this.#mode) this.#fault('mode', 'the record mixes events of a rehearsal and a real ceremony');
+    else if (line.mode !== this.#mode)
+      this.#fault('mode', 'the record mixes events of a rehearsal and a real ceremony');
     // After a line that could not be read nothing can be said of the order.
     const known = this.#number === 1 || this.#before !== undefined;
     const order = known ? orderFault(line.event, this.#before) : undefined;

@@ -112,10 +112,7 @@ export function parseDissent(bytes: Uint8Array): Dissent | undefined {
 
 function dissentBytes(statement: Dissent): Uint8Array {
   if (!v.is(dissent, statement) || looksSecret(statement.reason)) {
-    throw new QuorateError(
-      'usage',
-      'the reason must be one line of at most 400 characters, without a share or token',
-    );
+    throw new QuorateError('usage', 'the reason must be one line of at most 400 characters, without a share or token');
   }
   return new TextEncoder().encode(`${canonicalJson(statement)}\n`);
 }

@@ -109,10 +109,12 @@ async function judge(
   stem: string,
   dissents: boolean,
 ): Promise<Judged> {
-  if (allowedSigners === undefined) return { signature: 'unchecked', text: `${stem}${SIGNATURE} exists, but was not checked` };
+  if (allowedSigners === undefined)
+    return { signature: 'unchecked', text: `${stem}${SIGNATURE} exists, but was not checked` };
   const signature = join(folder, `${stem}${SIGNATURE}`);
   const bytes = dissents ? await readBounded(join(folder, `${stem}.json`)).catch(() => undefined) : record.bytes;
-  if (bytes === undefined) return { signature: 'invalid', text: 'the statement that belongs to the dissent signature is missing' };
+  if (bytes === undefined)
+    return { signature: 'invalid', text: 'the statement that belongs to the dissent signature is missing' };
   const namespace = dissents ? DISSENT_NAMESPACE : RECORD_NAMESPACE;
   const at = signingTime(record);
   const request = { allowedSigners, namespace, signature, bytes, signal };

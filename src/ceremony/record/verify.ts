@@ -115,12 +115,17 @@ function recordFindings(record: ReadRecord): VerifyFinding[] {
   const findings: VerifyFinding[] = record.faults.map(({ line, message }) => finding('record', 'error', message, line));
   const count = record.lines.length.toString();
   if (findings.length === 0) findings.push(finding('record', 'ok', `${count} events, hash chain intact`));
-  if (!record.closed) findings.push(finding('record', 'error', 'the ceremony is not closed: events could still be added'));
+  if (!record.closed)
+    findings.push(finding('record', 'error', 'the ceremony is not closed: events could still be added'));
   for (const { line, message } of record.notes) findings.push(finding('record', 'note', message, line));
   const exceptions = record.lines.filter(({ event }) => event === 'exception').length;
   if (exceptions > 0) {
     findings.push(
-      finding('record', 'note', counted(exceptions, 'recorded exception: review it', 'recorded exceptions: review them')),
+      finding(
+        'record',
+        'note',
+        counted(exceptions, 'recorded exception: review it', 'recorded exceptions: review them'),
+      ),
     );
   }
   return findings;
@@ -160,8 +165,7 @@ async function outputFindings(place: RecordPlace, record: ReadRecord): Promise<V
   const derived = [RECORD_FILE, REPORT_FILE, CHECK_FILE];
   const present = await listFolder(place.folder);
   for (const name of present) {
-    if (!sums.has(name) && !Object.hasOwn(outputs, name))
-      note(`${printable(name)} is not an output of the ceremony`);
+    if (!sums.has(name) && !Object.hasOwn(outputs, name)) note(`${printable(name)} is not an output of the ceremony`);
     else if (!Object.hasOwn(outputs, name) && !derived.includes(name)) note(`${name} is not covered by the signatures`);
   }
   const differs = async (name: string, make: (lines: ReadRecord['lines']) => string): Promise<boolean> =>
@@ -171,7 +175,9 @@ async function outputFindings(place: RecordPlace, record: ReadRecord): Promise<V
       note(`${REPORT_FILE} was written by another version of quorate, or edited: read \`ceremony report\` instead`);
     }
     if (record.closed && (await differs(CHECK_FILE, checkText))) {
-      note(`${CHECK_FILE} was written by another version of quorate, or edited: use the commands in the manual instead`);
+      note(
+        `${CHECK_FILE} was written by another version of quorate, or edited: use the commands in the manual instead`,
+      );
     }
   }
   if (findings.every(({ severity }) => severity !== 'error')) {

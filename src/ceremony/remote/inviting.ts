@@ -64,10 +64,11 @@ export async function createInvitation(
     throw new QuorateError(
       'roster-invalid',
       'no custodian has an SSH key in the roster, so no receipt can be verified',
-      { hint: "Have the custodians enroll with --ssh-key, or add their keys to the script under ssh." },
+      { hint: 'Have the custodians enroll with --ssh-key, or add their keys to the script under ssh.' },
     );
   }
-  if (without.length > 0) run.people.say(`  ${without.join(', ')}: no SSH key is registered, so their receipts cannot be verified.`);
+  if (without.length > 0)
+    run.people.say(`  ${without.join(', ')}: no SSH key is registered, so their receipts cannot be verified.`);
   const { id: ceremony } = openingOf(run.events);
   const started = currentStep(run);
   const surveys = await surveyCluster(run);

@@ -57,7 +57,10 @@ export async function checkRemote(
   const active = surveys.find(({ state }) => state === 'active')?.peer;
   // A second attempt with a login that was refused could lock its user out.
   if (active === undefined || hasFailed(findings, 'login')) {
-    return [...signing, notice(TICKETS, 'Tickets were not checked: that needs an active node and working credentials.')];
+    return [
+      ...signing,
+      notice(TICKETS, 'Tickets were not checked: that needs an active node and working credentials.'),
+    ];
   }
   return [...signing, await checkTickets(run, active, needs.operation, custodians)];
 }

@@ -134,7 +134,10 @@ export function answerLines({ said, give, step }: ReceiptBody): readonly string[
       return give === 'proof' ? 'decrypted on their own machine' : 'matches the roster; not sent';
     }
     if (isExpectedRefusal({ give, step }, answer)) return `${peer}: refuses the old shares, as expected`;
-    const word = { counted: 'share accepted', again: 'share already accepted', opening: 'threshold reached, joining the cluster' }[answer as string] ?? answer;
+    const word =
+      { counted: 'share accepted', again: 'share already accepted', opening: 'threshold reached, joining the cluster' }[
+        answer as string
+      ] ?? answer;
     const count = progress === undefined ? '' : `, ${progress} so far`;
     return `${peer}: ${word}${count}${why === undefined ? '' : ` (${why})`}`;
   });

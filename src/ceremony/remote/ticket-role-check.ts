@@ -39,7 +39,8 @@ export async function findTicketRoleProblem(login: Session, signal: AbortSignal)
     if (reply.status === 403 && !isAllowed) break;
     if (reply.status !== 200) throw refusal(session.peer.name, `GET ${path}`, reply);
     const different = listDifferences(data, payloadOf(reply)).join(', ');
-    if (different !== '') return { problem: `${path} differs from the expected definition in ${different}`, fix: ADD_ROLE };
+    if (different !== '')
+      return { problem: `${path} differs from the expected definition in ${different}`, fix: ADD_ROLE };
   }
   return isAllowed ? undefined : { problem: `the ceremony's token lacks the policy ${REMOTE_POLICY}`, fix: ADD_ROLE };
 }

@@ -227,7 +227,10 @@ export async function issueTicket(login: TicketLogin, terms: TicketTerms): Promi
   const kept = (await session.read(rolePath)) as { token_bound_cidrs?: unknown; token_no_default_policy?: unknown };
   const bound = Array.isArray(kept.token_bound_cidrs) ? kept.token_bound_cidrs.length : 0;
   if (bound !== cidrs.length || kept.token_no_default_policy !== true) {
-    throw new QuorateError('server-response', `the ticket role read back from ${session.peer.name} lacks the requested restrictions`);
+    throw new QuorateError(
+      'server-response',
+      `the ticket role read back from ${session.peer.name} lacks the requested restrictions`,
+    );
   }
   const [method, path] = apiCall('tokenCreateRole', { role_name: role });
   const body = {

@@ -54,7 +54,10 @@ export async function startAttempt(run: Run, session: Session, otp: Secret): Pro
     return status;
   }
   await cancelAttempt(session, status.nonce);
-  throw new QuorateError('server-response', `${session.peer.name} did not start the root token generation as requested`);
+  throw new QuorateError(
+    'server-response',
+    `${session.peer.name} did not start the root token generation as requested`,
+  );
 }
 
 /** As `cancelOperation`. */

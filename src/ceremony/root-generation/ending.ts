@@ -117,9 +117,13 @@ export async function endStrays(run: Run, session: Session, before: ReadonlySet<
   const left = after.filter(({ accessor }) => !before.has(accessor));
   if (left.length > 0) {
     const named = left.map(({ accessor }) => accessor).join(', ');
-    throw new QuorateError('server-error', `root tokens created during the ceremony are still valid (${left.length}): ${named}`, {
-      hint: `Find out who owns these accessors, revoke each with ${serverCli()} token revoke -accessor, then resume.`,
-    });
+    throw new QuorateError(
+      'server-error',
+      `root tokens created during the ceremony are still valid (${left.length}): ${named}`,
+      {
+        hint: `Find out who owns these accessors, revoke each with ${serverCli()} token revoke -accessor, then resume.`,
+      },
+    );
   }
   return after.length;
 }

@@ -144,7 +144,11 @@ export function refutedError(peers: string): QuorateError {
 /** @throws QuorateError `share-generation` for a share that cost an attempt before. */
 export function refuseRefuted({ holder, fingerprint }: Admission, dead: Refuted | undefined): void {
   if (fingerprint === undefined || dead?.has(fingerprint) !== true) return;
-  throw new QuorateError('share-generation', `${holder ?? 'this custodian'}'s share was in a set that the server already rejected. Not sent.`, {
-    hint: `${NEWER_ROSTER} Use the share from that rotation.`,
-  });
+  throw new QuorateError(
+    'share-generation',
+    `${holder ?? 'this custodian'}'s share was in a set that the server already rejected. Not sent.`,
+    {
+      hint: `${NEWER_ROSTER} Use the share from that rotation.`,
+    },
+  );
 }

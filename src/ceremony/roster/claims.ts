@@ -15,7 +15,10 @@ const claim = v.strictObject({
   'cluster-id': v.optional(v.pipe(v.string(), v.uuid('must be the cluster ID that the server reports (a UUID)'))),
   'share': v.pipe(
     entrySchema,
-    v.check((entry) => entry.status === 'claimed', 'the status of an enrolled share must be claimed; only a ceremony can set proved'),
+    v.check(
+      (entry) => entry.status === 'claimed',
+      'the status of an enrolled share must be claimed; only a ceremony can set proved',
+    ),
   ),
 });
 
@@ -83,7 +86,9 @@ export function mergeClaims(roster: Roster, claims: readonly Claim[]): Roster {
     throw new QuorateError(
       'roster-invalid',
       `${roster.cluster} has ${roster.unlisted ?? 0} unlisted shares, but ${added} new shares are claimed`,
-      { hint: 'Check that every claim is for this cluster and generation, and that `unlisted` in the roster is correct.' },
+      {
+        hint: 'Check that every claim is for this cluster and generation, and that `unlisted` in the roster is correct.',
+      },
     );
   }
   const merged: Roster = {
@@ -102,7 +107,9 @@ export function rosterFromClaims(
 ): Roster {
   const [first, ...rest] = claims;
   if (first === undefined)
-    throw new QuorateError('usage', 'no claim file was given', { hint: 'Pass the files that the custodians created with quorate custodian enroll.' });
+    throw new QuorateError('usage', 'no claim file was given', {
+      hint: 'Pass the files that the custodians created with quorate custodian enroll.',
+    });
   const id = claims.find((one) => one['cluster-id'] !== undefined)?.['cluster-id'];
   return mergeClaims(
     {

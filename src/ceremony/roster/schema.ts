@@ -28,7 +28,10 @@ const pgp = v.pipe(
   v.regex(/^([0-9A-F]{40}|[0-9A-F]{64})$/, 'must be the full fingerprint: 40 or 64 hexadecimal digits'),
 );
 
-const ssh = v.pipe(v.string(), v.regex(/^SHA256:[A-Za-z0-9+/]{43}$/, 'must be a fingerprint as printed by ssh-keygen -l: SHA256:...'));
+const ssh = v.pipe(
+  v.string(),
+  v.regex(/^SHA256:[A-Za-z0-9+/]{43}$/, 'must be a fingerprint as printed by ssh-keygen -l: SHA256:...'),
+);
 
 const entries = {
   'holder': personName,

@@ -113,7 +113,9 @@ function signersOf(roster: Roster, before: Roster | undefined): Roster {
   const name = `generation ${roster.generation} of ${roster.cluster}`;
   const hint = 'Pass the roster of the previous generation, exactly as it was signed.';
   if (before === undefined)
-    throw new QuorateError('roster-invalid', `cannot verify ${name} without the previous generation's roster`, { hint });
+    throw new QuorateError('roster-invalid', `cannot verify ${name} without the previous generation's roster`, {
+      hint,
+    });
   if (before.cluster !== roster.cluster || before.generation !== roster.generation - 1)
     throw new QuorateError('roster-invalid', `the other roster is not the predecessor of ${name}`, { hint });
   if (before['cluster-id'] !== undefined && before['cluster-id'] !== roster['cluster-id'])

@@ -29,7 +29,8 @@ import { note } from '../acts.ts';
 
 type AutoPlan = Pick<Plan, 'snapshot' | 'cold'>;
 
-const CANCELLED = 'The rotation was cancelled. Fix these problems, resume the ceremony, and submit all recovery shares again.';
+const CANCELLED =
+  'The rotation was cancelled. Fix these problems, resume the ceremony, and submit all recovery shares again.';
 
 const LIMITS = [
   "The recovery shares are unchanged. The seal's key still decrypts snapshots from before this rotation.",

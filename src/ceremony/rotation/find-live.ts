@@ -37,18 +37,24 @@ export async function findLive(run: Run, plan: Plan, leading: Leading): Promise<
   run.people.say(
     '  The active node no longer has the pending verification. Running a drill to find out which shares are valid.',
   );
-  await run.record({ event: 'note', text: 'the pending verification is lost; running a drill to find out which shares are valid' });
+  await run.record({
+    event: 'note',
+    text: 'the pending verification is lost; running a drill to find out which shares are valid',
+  });
   const fresh = newShares(run, plan);
   const old = presentShares(run, 'the old shares');
   const fits = await leading((leadership) => fitsNew(run, plan, leadership));
-  if (!fits) run.people.say('  The seal still has the old share count and threshold: the new shares are not in effect.');
+  if (!fits)
+    run.people.say('  The seal still has the old share count and threshold: the new shares are not in effect.');
   if (fits && (await isLive(run, plan, fresh))) return confirm(run, plan, leading, fresh, old);
   if (await isLive(run, plan, old)) return { set: 'old', by: 'a share drill' };
   if (plan.purpose === 'rotate-recovery-key') {
     await recordNoLiveSet(run, `neither the new nor the old recovery shares of ${run.cluster.name} are valid`);
     throw lostRecoveryKey(run);
   }
-  run.people.say('  Neither set of shares decrypts the root key: it was only partly written. Rotating the root key again.');
+  run.people.say(
+    '  Neither set of shares decrypts the root key: it was only partly written. Rotating the root key again.',
+  );
   const outcome = await leading((leadership) => rotateAnew(run, leadership));
   if (outcome === 'denied') throw mayNotRotate();
   if (outcome === 'unknown call') {

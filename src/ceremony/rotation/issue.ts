@@ -12,7 +12,8 @@ import { presentShares } from '../quorum/share-set.ts';
 import { withOperation } from './with-operation.ts';
 import { issuedMessage, placeIssued } from '../issuing.ts';
 
-const SHARES_KNOWN = 'Nothing has taken effect, and the old shares are still valid. Treat these new shares as compromised.';
+const SHARES_KNOWN =
+  'Nothing has taken effect, and the old shares are still valid. Treat these new shares as compromised.';
 
 /** Where a custodian's new share lies: each attempt has files of its own. */
 function issuedFile(attempt: Attempt, name: string): string {
@@ -51,9 +52,13 @@ export async function collect(run: Run, plan: Plan): Promise<void> {
     const { shares, fingerprints } = outcome.made.issued;
     const expected = keys.map(({ fingerprint }) => fingerprint.toLowerCase());
     if (shares.length !== keys.length || fingerprints.join() !== expected.join()) {
-      throw new QuorateError('server-response', `${started.operation.peer} did not encrypt the new shares to the custodians' keys`, {
-        hint: 'The rotation was cancelled; the old shares are still valid.',
-      });
+      throw new QuorateError(
+        'server-response',
+        `${started.operation.peer} did not encrypt the new shares to the custodians' keys`,
+        {
+          hint: 'The rotation was cancelled; the old shares are still valid.',
+        },
+      );
     }
     await place(run, plan, shares);
   });

@@ -154,7 +154,9 @@ async function audit(session: Session): Promise<Finding[]> {
     failed(
       'audit',
       denied ? 'the token is not allowed to list audit devices' : 'the server has no working audit device',
-      denied ? "Grant the token's policy read and sudo on sys/audit." : 'Enable an audit device on every peer, with the same stanza.',
+      denied
+        ? "Grant the token's policy read and sudo on sys/audit."
+        : 'Enable an audit device on every peer, with the same stanza.',
     ),
   ];
 }
@@ -162,8 +164,13 @@ async function audit(session: Session): Promise<Finding[]> {
 function rosterFits(run: PreflightRun, purpose: RotationPurpose, status: OperationStatus, shares: number): Finding {
   const { roster } = run;
   const enrollmentNeeded = (message: string): Finding => ({
-...failed('roster', message, 'Ask the custodians to enroll (quorate custodian enroll), and set roster in quorate.yaml.'),
-needsEnrollment: true });
+    ...failed(
+      'roster',
+      message,
+      'Ask the custodians to enroll (quorate custodian enroll), and set roster in quorate.yaml.',
+    ),
+    needsEnrollment: true,
+  });
   if (roster === undefined) return enrollmentNeeded('this cluster has no roster of custodians');
   const kind = purpose === 'rotate-recovery-key' ? 'recovery' : 'shamir';
   const server = `${status.required} of ${shares}`;

@@ -52,7 +52,8 @@ export async function openSealed(run: Run, sets: readonly ShareSet[]): Promise<R
     run.people.say(`  Trying ${set.name} on ${names}; invalid shares are rejected and change nothing.`);
     const open = await tryOn(run, sealed, set);
     for (const name of open) opened.set(name, set.name);
-    const finding = open.length === 0 ? `${set.name} did not unseal ${names}` : `${set.name} unsealed ${open.join(', ')}`;
+    const finding =
+      open.length === 0 ? `${set.name} did not unseal ${names}` : `${set.name} unsealed ${open.join(', ')}`;
     await run.record({ event: 'check', code: REOPENED, ok: open.length > 0, finding: finding.slice(0, 390) });
     run.people.say(`  ${finding}`);
   }

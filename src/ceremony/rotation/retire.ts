@@ -29,7 +29,8 @@ const LIMITS = [
 export function retireStep(plan: Plan): Step {
   return {
     id: RETIRE_STEP,
-    title: "verify that the old shares are rejected, delete the server's share backup, cancel leftover operations, and update the roster",
+    title:
+      "verify that the old shares are rejected, delete the server's share backup, cancel leftover operations, and update the roster",
     who: 'administrator, custodians',
     done: (run) => currentAttempt(run.events)?.events.some(({ event }) => event === 'roster') ?? false,
     async run(run) {

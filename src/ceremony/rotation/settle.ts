@@ -133,7 +133,9 @@ async function giveAgain(run: Run, plan: Plan, leadership: Leadership): Promise<
   const held = (await operation.holds(mustBeUnderWay(run).nonce)) ? await operation.verification() : undefined;
   if (held === undefined) return undefined;
   const count = `${held.progress} of ${held.threshold}`;
-  run.people.say(`  ${operation.peer} is active and still has the pending verification (${count}). Nothing was cancelled.`);
+  run.people.say(
+    `  ${operation.peer} is active and still has the pending verification (${count}). Nothing was cancelled.`,
+  );
   run.people.say(
     `  Submit ${held.threshold} new shares again to complete the rotation on ${operation.peer}, whatever the lost request did.`,
   );

@@ -67,7 +67,10 @@ export async function takeSnapshot(run: Run, plan: SnapshotPlan): Promise<void> 
   return onLeader(run, async (leadership) => {
     const { storageType } = await leadership.peer.sealStatus({ signal: run.signal });
     if (storageType !== '' && storageType !== 'raft') {
-      await run.record({ event: 'note', text: `storage is ${storageType}: the snapshot must be taken with that backend's tools` });
+      await run.record({
+        event: 'note',
+        text: `storage is ${storageType}: the snapshot must be taken with that backend's tools`,
+      });
       const say = `Take a snapshot of the storage (${storageType}) now, with its own tools.`;
       await haveDone(run, say, { fields: ['where it is'], purpose: 'snapshot' });
       return;

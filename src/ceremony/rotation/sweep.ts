@@ -63,9 +63,13 @@ async function lookUntilAllAnswer(run: Run): Promise<Look> {
 async function cancelOne(run: Run, one: UnderWay): Promise<void> {
   const own = isOwn(run.events, one.nonce, one.progress);
   if (!own && !(await mayCancel(run, one))) {
-    throw new QuorateError('ceremony-locked', `${one.peer.name} has ${one.what} in progress that this ceremony did not start`, {
-      hint: `Find out who started it. To cancel it: ${cancelCommand(one.peer, one.path, one.nonce)}`,
-    });
+    throw new QuorateError(
+      'ceremony-locked',
+      `${one.peer.name} has ${one.what} in progress that this ceremony did not start`,
+      {
+        hint: `Find out who started it. To cancel it: ${cancelCommand(one.peer, one.path, one.nonce)}`,
+      },
+    );
   }
   await cancel(run, one, own ? 'own' : 'agreed');
 }

@@ -132,7 +132,10 @@ async function held(session: Session, hasNewLeader: boolean): Promise<readonly U
       continue;
     }
     if (Date.now() > deadline) {
-      throw new QuorateError('not-ready', `${session.peer.name} forwards requests to the active node, so its own state cannot be read`);
+      throw new QuorateError(
+        'not-ready',
+        `${session.peer.name} forwards requests to the active node, so its own state cannot be read`,
+      );
     }
     await sleep(POLL);
   }

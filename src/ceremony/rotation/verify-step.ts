@@ -14,7 +14,8 @@ import { acceptedIn, failed, faultsIn, toCheckFields } from '../findings.ts';
 import { isErrorFinding } from '../../core/finding.ts';
 
 const TRIES = 3;
-const WAITS = 'Nothing has taken effect, and the rotation is pending on the active node. Fix these problems and resume the ceremony.';
+const WAITS =
+  'Nothing has taken effect, and the rotation is pending on the active node. Fix these problems and resume the ceremony.';
 
 /** New shares make the rotation take effect. */
 export function verifyStep(plan: Plan): Step {
@@ -48,7 +49,10 @@ async function verify(run: Run, plan: Plan): Promise<void> {
   return onLeader(run, async (leadership) => {
     const operation = await RotationOperation.on(leadership.session, plan.purpose);
     if (!(await operation.holds(nonce))) {
-      throw new QuorateError('leader-changed', `${operation.peer} is now the active node, and has no state for this rotation`);
+      throw new QuorateError(
+        'leader-changed',
+        `${operation.peer} is now the active node, and has no state for this rotation`,
+      );
     }
     // Remote custodians may give the last share from their invitation on: it is looked at right before that.
     if (run.remote === undefined) await assertReady(run, leadership, WAITS);
@@ -88,8 +92,12 @@ export async function assertReady(run: Run, leadership: Leadership, hint: string
   const unfit = [...sealed, ...voters].filter(isErrorFinding).filter(({ code }) => !accepted.has(code));
   if (unfit.length === 0) return;
   await leadership.check(run);
-  throw new QuorateError('preflight-failed', 'the cluster is not healthy, so the final request of the rotation was not sent', {
-    faults: faultsIn(unfit),
-    hint,
-  });
+  throw new QuorateError(
+    'preflight-failed',
+    'the cluster is not healthy, so the final request of the rotation was not sent',
+    {
+      faults: faultsIn(unfit),
+      hint,
+    },
+  );
 }

@@ -32,7 +32,8 @@ const autopilot = v.object({
 
 export type Autopilot = v.InferOutput<typeof autopilot>;
 
-const FIX_LAG = 'Start or unseal the peer if necessary, and wait until it has caught up. A lagging peer can miss a rotation.';
+const FIX_LAG =
+  'Start or unseal the peer if necessary, and wait until it has caught up. A lagging peer can miss a rotation.';
 const FIX_MEMBERS =
   'Compare quorate.yaml with `operator raft list-peers`: add the missing peers, and delete those that were removed.';
 
@@ -96,7 +97,8 @@ export function voterFaults(state: Autopilot, start: number, peers: number): str
   const faults = servers.flatMap(([id, one]) => {
     const name = one.name ?? id;
     if (one.status !== 'leader' && one.status !== 'voter') return [`${name} is not a voter (${one.status})`];
-    if (milliseconds(one.last_contact) > HEARD_WITHIN) return [`the last contact with ${name} was ${one.last_contact} ago`];
+    if (milliseconds(one.last_contact) > HEARD_WITHIN)
+      return [`the last contact with ${name} was ${one.last_contact} ago`];
     const behind = start - one.last_index;
     if (behind > 0) return [`${name} is ${counted(behind, 'entry', 'entries')} behind`];
     return one.healthy ? [] : [`${name} is not healthy`];

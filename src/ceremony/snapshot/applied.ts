@@ -40,9 +40,13 @@ export async function appliesSnapshot(
     const lasted = Date.now() - since;
     if (state === 'another cluster') return true;
     if (state === 'empty') {
-      throw new QuorateError('not-ready', `${peer.name} is no longer initialised: it was started with a different data folder`, {
-        hint: `Nothing is lost. Resume the ceremony to start again with an empty data folder on ${peer.name}.`,
-      });
+      throw new QuorateError(
+        'not-ready',
+        `${peer.name} is no longer initialised: it was started with a different data folder`,
+        {
+          hint: `Nothing is lost. Resume the ceremony to start again with an empty data folder on ${peer.name}.`,
+        },
+      );
     }
     if (state === 'throwaway' && lasted > BEGINS_WITHIN) return false;
     if (state === 'silent') await assertRunning?.();

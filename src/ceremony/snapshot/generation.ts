@@ -110,6 +110,8 @@ function noFit(keys: Keys, mismatch: string): QuorateError {
   return new QuorateError(
     'roster-invalid',
     `the snapshot has ${describeQuorum(keys.quorum)} ${kind} shares, but ${mismatch}`,
-    { hint: 'Check that the snapshot is from this cluster, and pass the roster from the time of the snapshot with --roster FILE.' },
+    {
+      hint: 'Check that the snapshot is from this cluster, and pass the roster from the time of the snapshot with --roster FILE.',
+    },
   );
 }

@@ -10,7 +10,10 @@ import type { SnapshotFacts } from './inspect.ts';
 /** A manifest's name is the snapshot's, followed by this. */
 export const MANIFEST_SUFFIX = '.manifest.yaml';
 
-const digest = v.pipe(v.string(), v.regex(/^sha256:[0-9a-f]{64}$/, 'must be sha256: followed by 64 hexadecimal digits'));
+const digest = v.pipe(
+  v.string(),
+  v.regex(/^sha256:[0-9a-f]{64}$/, 'must be sha256: followed by 64 hexadecimal digits'),
+);
 const whole = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
 const word = v.pipe(v.string(), v.regex(/^[\w.+-]{0,64}$/));
 

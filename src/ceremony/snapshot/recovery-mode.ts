@@ -101,7 +101,7 @@ async function generateRecoveryToken({ signal }: Run, peer: Peer, held: HeldShar
       const sealFailure = findSealFailure(peer.name, reply);
       if (sealFailure !== undefined) {
         throw new QuorateError('server-error', sealFailure.message, {
-          hint: "The cluster is not affected. Check that the seal configuration names the key that was in use when the snapshot was taken, and that this machine may decrypt with it.",
+          hint: 'The cluster is not affected. Check that the seal configuration names the key that was in use when the snapshot was taken, and that this machine may decrypt with it.',
         });
       }
       const answer = readAnswer(peer.name, reply);
@@ -118,7 +118,10 @@ async function generateRecoveryToken({ signal }: Run, peer: Peer, held: HeldShar
         hint: 'Use the server and version that wrote the snapshot (QUORATE_BAO, QUORATE_VAULT), and its seal.',
       });
     }
-    throw new QuorateError('server-response', "the temporary server requires more shares than the snapshot's threshold");
+    throw new QuorateError(
+      'server-response',
+      "the temporary server requires more shares than the snapshot's threshold",
+    );
   } finally {
     otp.wipe();
     session.close();
@@ -144,7 +147,8 @@ export async function checkTemporaryServer(run: PreflightRun, flavour: Flavour):
     return failed(TEMPORARY_SERVER, finding, 'Gather a threshold of custodians at this terminal, and omit --remote.');
   }
   try {
-    if (run.temporaryServers === undefined) throw new QuorateError('program-missing', 'cannot start a temporary server here');
+    if (run.temporaryServers === undefined)
+      throw new QuorateError('program-missing', 'cannot start a temporary server here');
     await run.temporaryServers.findProgram(flavour);
     return passed(TEMPORARY_SERVER, `${FLAVOUR_NAMES[flavour]} is installed, so the snapshot can be opened here`);
   } catch (error) {

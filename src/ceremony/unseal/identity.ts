@@ -43,8 +43,12 @@ export async function assertOneCluster(run: Run, peers: readonly Peer[], expecte
     });
   }
   if (expected !== undefined && ids.size === 1 && !ids.has(expected)) {
-    throw new QuorateError('cluster-mismatch', `the roster is for cluster ${expected}, but the peers belong to ${list}`, {
-      hint: 'Check the addresses and the roster in quorate.yaml.',
-    });
+    throw new QuorateError(
+      'cluster-mismatch',
+      `the roster is for cluster ${expected}, but the peers belong to ${list}`,
+      {
+        hint: 'Check the addresses and the roster in quorate.yaml.',
+      },
+    );
   }
 }

@@ -121,6 +121,10 @@ async function pollSeal(
   wanted: (seal: SealStatus) => boolean,
 ): Promise<SealStatus | undefined> {
   const isWanted = (seal: SealStatus | undefined): boolean => seal !== undefined && wanted(seal);
-  const seal = await pollUntil(() => look(run, peer), isWanted, { timeoutMs: within, intervalMs: POLL, signal: run.signal });
+  const seal = await pollUntil(() => look(run, peer), isWanted, {
+    timeoutMs: within,
+    intervalMs: POLL,
+    signal: run.signal,
+  });
   return isWanted(seal) ? seal : undefined;
 }

@@ -29,7 +29,10 @@ export function completionOf(table: Table): Command {
     ],
     options: {},
     examples: [
-      { command: 'quorate completion bash > ~/.local/share/bash-completion/completions/quorate', text: 'install completion for bash' },
+      {
+        command: 'quorate completion bash > ~/.local/share/bash-completion/completions/quorate',
+        text: 'install completion for bash',
+      },
       { command: 'source <(quorate completion zsh)', text: 'enable completion for zsh (add to ~/.zshrc)' },
     ],
     async run(context, _values, [shell = '', ...words]) {

@@ -89,8 +89,7 @@ export const YAML_FAULTS: Readonly<Record<string, string>> = {
 /** Why a number cannot be taken; `source` is what stands in the file. */
 export function numberFault(source: string): string {
   const quotes = 'or put it in quotes if it is text';
-  if (/^[-+]?0\d/.test(source))
-    return `some parsers read a number with a leading 0 as octal: remove the 0, ${quotes}`;
+  if (/^[-+]?0\d/.test(source)) return `some parsers read a number with a leading 0 as octal: remove the 0, ${quotes}`;
   return `write a plain decimal number, ${quotes}`;
 }
 
@@ -112,7 +111,10 @@ const SLIPS: readonly Slip[] = [
   { pattern: new RegExp(`^ *(${BLANK})`), message: 'is not a regular space: indent with spaces' },
   { pattern: new RegExp(`(?:${KEY}:|^ *-) *(${BLANK})`), message: 'is not a regular space: replace it with one' },
   { pattern: new RegExp(`${KEY} *([\uff1a\ufe55\ufe13\u2236\ua789])`), message: 'is not a colon: type : and a space' },
-  { pattern: /^ *([\u2010-\u2015\u2022\u2212\uff0d])[^\w-]/, message: 'does not start a list item: type - and a space' },
+  {
+    pattern: /^ *([\u2010-\u2015\u2022\u2212\uff0d])[^\w-]/,
+    message: 'does not start a list item: type - and a space',
+  },
   { pattern: new RegExp(`(?:${KEY}:|^ *-) +(${QUOTES})`), message: 'is not a YAML quote: type " or \'' },
 ];
 

@@ -119,9 +119,7 @@ class Parser {
         return { keys, value: this.#value(depth), line, ...(octal ? { octal } : {}) };
       }
       if (next === '{' && keys.length > 0) return { keys, value: this.#object(depth), line };
-      keys.push(
-        next === '"' ? this.#string() : (this.#match(IDENTIFIER) ?? this.#fail('expected a name, = or {')),
-      );
+      keys.push(next === '"' ? this.#string() : (this.#match(IDENTIFIER) ?? this.#fail('expected a name, = or {')));
     }
   }
 
@@ -232,7 +230,8 @@ class Parser {
   #space(): void {
     SPACE.lastIndex = this.#at;
     this.#at += SPACE.exec(this.#text)?.[0].length ?? 0;
-    if (/^[\s\u{feff}]$/u.test(this.#text[this.#at] ?? '')) this.#fail('the server does not accept this whitespace character');
+    if (/^[\s\u{feff}]$/u.test(this.#text[this.#at] ?? ''))
+      this.#fail('the server does not accept this whitespace character');
   }
 
   #match(pattern: RegExp): string | undefined {

@@ -282,7 +282,9 @@ function readFileNow(path: string, limit: number, check: (stat: Stats) => void):
     }
     if (length > stat.size && stat.size < limit) {
       buffer.fill(0);
-      throw new QuorateError('file-invalid', `${path} grew while it was being read`, { hint: 'Run the command again.' });
+      throw new QuorateError('file-invalid', `${path} grew while it was being read`, {
+        hint: 'Run the command again.',
+      });
     }
     return takeFrom(buffer, length, path, limit);
   } finally {

@@ -76,7 +76,8 @@ export async function generateCustodianKey(name: string, passphrase?: Secret): P
   try {
     const subkey = privateKey.subkeys.at(-1);
     const [user] = privateKey.users;
-    if (subkey === undefined || user === undefined) throw new QuorateError('bug', 'OpenPGP.js generated an incomplete key');
+    if (subkey === undefined || user === undefined)
+      throw new QuorateError('bug', 'OpenPGP.js generated an incomplete key');
     subkey.bindingSignatures = [await selfSign(privateKey, { bind: subkey.keyPacket }, AUTHENTICATION_BINDING, date)];
     user.selfCertifications = [await selfSign(privateKey, { userID: user.userID }, USER_CERTIFICATION, date)];
     const stored =

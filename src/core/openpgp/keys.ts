@@ -171,8 +171,7 @@ function algorithmOf(encryption: Key | Subkey): string {
     return `rsa${bits ?? 0}`;
   }
   const name = algorithm === 'ecdh' && curve !== undefined ? CURVES[curve] : undefined;
-  if (name === undefined)
-    throw unusable(`its encryption key algorithm (${curve ?? algorithm}) is not supported`);
+  if (name === undefined) throw unusable(`its encryption key algorithm (${curve ?? algorithm}) is not supported`);
   return name;
 }
 
@@ -189,7 +188,9 @@ function checkValidity(expires: Date | null, { now, minimumValidityDays }: Publi
   throw new QuorateError(
     'key-unusable',
     `the key expires on ${expires.toISOString().slice(0, 10)}, in ${days} days; at least ${minimumValidityDays} are required`,
-    { hint: 'Ask its owner to extend it and its encryption subkeys with `gpg --quick-set-expire`, and to export it again.' },
+    {
+      hint: 'Ask its owner to extend it and its encryption subkeys with `gpg --quick-set-expire`, and to export it again.',
+    },
   );
 }
 

@@ -22,8 +22,7 @@ export function messageBytes(input: Uint8Array): Uint8Array {
   if (messages.length > 1) throw several(messages.length);
   if (message !== undefined) return encrypted(decodeDense(message.body) ?? refuseDamaged());
   if (text.includes(BEGIN)) throw refuse('the OpenPGP message is truncated: its END line is missing');
-  if (text.includes('-----BEGIN'))
-    throw refuse('the input is an armoured block, but not an encrypted OpenPGP message');
+  if (text.includes('-----BEGIN')) throw refuse('the input is an armoured block, but not an encrypted OpenPGP message');
   const bytes = decodeDense(text);
   // A secret of Kubernetes is in base64 once more.
   if (bytes !== undefined) return isBinary(bytes) || !isText(bytes) ? encrypted(bytes) : messageBytes(bytes);
@@ -73,7 +72,9 @@ function tagOf([first = 0]: Uint8Array): number {
 function encrypted(bytes: Uint8Array): Uint8Array {
   if (isMessage(bytes)) return bytes;
   const isKey = (bytes[0] ?? 0) >= 0x80 && [5, 6, 7, 14].includes(tagOf(bytes));
-  throw refuse(isKey ? 'the input is an OpenPGP key, not an encrypted message' : 'the input is not an encrypted OpenPGP message');
+  throw refuse(
+    isKey ? 'the input is an OpenPGP key, not an encrypted message' : 'the input is not an encrypted OpenPGP message',
+  );
 }
 
 function refuseDamaged(): never {

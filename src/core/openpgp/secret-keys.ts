@@ -31,7 +31,10 @@ export async function decryptMessage(message: Message<Uint8Array>, key: PrivateK
   if (!fits) throw undecryptable('the message is encrypted to another key', 'Use the share file with your own name.');
   const opened: { readonly data: unknown } = await decrypt({ message, decryptionKeys: key, format: 'binary' }).catch(
     () => {
-      throw undecryptable('this key does not decrypt the message', 'The message is damaged, or encrypted to another key.');
+      throw undecryptable(
+        'this key does not decrypt the message',
+        'The message is damaged, or encrypted to another key.',
+      );
     },
   );
   const { data } = opened;

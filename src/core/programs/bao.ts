@@ -39,7 +39,9 @@ export async function findServer(server: ServerProgram, env: Environment): Promi
   if (named !== undefined && named !== '') {
     const path = await realpath(named).catch(() => undefined);
     if (path === undefined || !(await isProgram(path))) {
-      throw new QuorateError('program-missing', `${variable} is set to ${named}, which is not an executable file`, { hint });
+      throw new QuorateError('program-missing', `${variable} is set to ${named}, which is not an executable file`, {
+        hint,
+      });
     }
     return behindWrapper(path, env);
   }

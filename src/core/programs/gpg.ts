@@ -114,7 +114,10 @@ function failure(status: readonly StatusLine[]): QuorateError {
     );
   if (is('timeout')) return undecryptable('the passphrase prompt timed out', 'Try again.');
   if (is('noAgent'))
-    return undecryptable('gpg-agent could not be started', 'Check that you own the GnuPG home folder and that its path is not too long.');
+    return undecryptable(
+      'gpg-agent could not be started',
+      'Check that you own the GnuPG home folder and that its path is not too long.',
+    );
   if (is('noSecretKey') || has('NO_SECKEY'))
     return undecryptable(
       'gpg does not have the secret key for this message',
@@ -128,8 +131,5 @@ function failure(status: readonly StatusLine[]): QuorateError {
   // DECRYPTION_INFO comes once the session key is known: then the key was right.
   if (has('BADMDC') || has('DECRYPTION_INFO') || is('checksum'))
     return undecryptable('the message is damaged, or was modified', 'Use the original file that the ceremony wrote.');
-  return undecryptable(
-    'gpg could not decrypt the message',
-    "Run `gpg --decrypt FILE > /dev/null` to see gpg's error.",
-  );
+  return undecryptable('gpg could not decrypt the message', "Run `gpg --decrypt FILE > /dev/null` to see gpg's error.");
 }

@@ -40,9 +40,13 @@ export function groupSelectors(
     const entries = [...new URLSearchParams(query.join('?').replaceAll('+', '%2B'))];
     const parameters = Object.fromEntries(entries);
     if (Object.keys(parameters).length < entries.length || group.some(({ version }) => version !== undefined)) {
-      throw new QuorateError('usage', `--${operation} ${path} has a repeated parameter, or an unsupported version setting`, {
-        hint: 'Separate the values of a list with commas. Use --kv for versions of KV secrets.',
-      });
+      throw new QuorateError(
+        'usage',
+        `--${operation} ${path} has a repeated parameter, or an unsupported version setting`,
+        {
+          hint: 'Separate the values of a list with commas. Use --kv for versions of KV secrets.',
+        },
+      );
     }
     // Messages name the path, and parameters may be confidential.
     return { operation, path, parameters, selectors: group.map((selector) => ({ ...selector, path })), isWatched };

@@ -42,7 +42,8 @@ export async function signNewKey(session: Asker, spec: RoleRequest, options: Cal
     const reply = await session.request('POST', path, body, { ...options, repeatable: true });
     const { signed_key: certificate } = payloadOf(reply);
     if (reply.status === 200 && typeof certificate === 'string') return { key: privateKey, certificate };
-    if (reply.status === 200) throw new QuorateError('server-response', `the response from ${path} contains no certificate`);
+    if (reply.status === 200)
+      throw new QuorateError('server-response', `the response from ${path} contains no certificate`);
     const hint = reply.errors.some((line) => /key of type|public_key failed/.test(line))
       ? `Use a key type that the role allows: --ssh ${spec.role},key-type=${type === 'ecdsa' ? 'ed25519' : 'ecdsa'}`
       : `${capabilityHint(path, 'update')}. Check that the role allows these principals and this ttl.`;

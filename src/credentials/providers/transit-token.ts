@@ -71,19 +71,19 @@ export async function createKeyToken(
   try {
     const others = auth.policies.filter((policy) => policy !== role);
     if (others.length > 0) {
-      throw new QuorateError('preflight-failed', `the token for transit key ${key} has unexpected policies: ${others.join(', ')}`, {
-        hint: `The token role ${role} was changed. Restore it with quorate access setup.`,
-      });
+      throw new QuorateError(
+        'preflight-failed',
+        `the token for transit key ${key} has unexpected policies: ${others.join(', ')}`,
+        {
+          hint: `The token role ${role} was changed. Restore it with quorate access setup.`,
+        },
+      );
     }
     const token = await openKeyToken(parent, auth.token, ttlMs, options);
     if (token !== undefined) return token;
-    throw new QuorateError(
-      'denied',
-      `the server issued a token for ${key}, but rejects it from this machine`,
-      {
-        hint: "The token is bound to the networks in the access setup file. Run the command from one of them, or add this machine's network.",
-      },
-    );
+    throw new QuorateError('denied', `the server issued a token for ${key}, but rejects it from this machine`, {
+      hint: "The token is bound to the networks in the access setup file. Run the command from one of them, or add this machine's network.",
+    });
   } catch (error) {
     await discardIssuedToken(parent, auth);
     throw error;

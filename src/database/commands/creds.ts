@@ -41,7 +41,10 @@ export const command = defineCommand({
   arguments: [{ name: 'ROLE', description: 'a role of the database secrets engine' }],
   options,
   examples: [
-    { command: 'quorate db creds app-read --format pgpass --output ~/.pgpass', text: 'writes a new password file for psql' },
+    {
+      command: 'quorate db creds app-read --format pgpass --output ~/.pgpass',
+      text: 'writes a new password file for psql',
+    },
     { command: 'eval "$(quorate db creds app-read --format env)"', text: 'sets PGUSER, PGPASSWORD... in this shell' },
     {
       command: 'quorate db creds app-read --format github --idempotency-key "$GITHUB_RUN_ID-$GITHUB_JOB-2"',

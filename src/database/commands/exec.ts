@@ -89,13 +89,9 @@ function readPolicy({
     throw new QuorateError('usage', `--reload cannot be combined with --on-expiry ${onExpiry}`);
   }
   if (onExpiry === 'replace' && file === undefined) {
-    throw new QuorateError(
-      'usage',
-      'replacing the credential of a running program requires --file',
-      {
-        hint: 'For a program that reads environment variables, use --on-expiry restart.',
-      },
-    );
+    throw new QuorateError('usage', 'replacing the credential of a running program requires --file', {
+      hint: 'For a program that reads environment variables, use --on-expiry restart.',
+    });
   }
   return { onExpiry, reloadSignal: reload === undefined ? undefined : signalOf(reload) };
 }

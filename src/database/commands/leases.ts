@@ -9,7 +9,9 @@ import { checkMount, checkRole, roleOptions } from './options.ts';
 
 /** `quorate db leases`: what lives, per role; 2 while any is stuck. */
 export const command = defineCommand({
-  arguments: [{ name: 'ROLE', optional: true, variadic: true, description: 'list only the leases of these roles (default: all)' }],
+  arguments: [
+    { name: 'ROLE', optional: true, variadic: true, description: 'list only the leases of these roles (default: all)' },
+  ],
   options: { ...roleOptions, ...clusterOptions, ...loginOption },
   examples: [
     { command: 'quorate db leases', text: 'lists overdue leases first; exit 2 if there are any' },

@@ -30,7 +30,9 @@ export async function prepareDatabase(
   const descriptor = parseDescriptor(options);
   const mapping = await namedMapping(options);
   if (file !== undefined && mapping !== undefined) {
-    context.output.warn(`--preset and --env have no effect with --file: the credential for ${role} is passed only in the file`);
+    context.output.warn(
+      `--preset and --env have no effect with --file: the credential for ${role} is passed only in the file`,
+    );
   }
   if (file === 'my.cnf') await refuseHomeOptions(context.env, context.cwd);
   const proveAt = await parseProofTarget(context, options);

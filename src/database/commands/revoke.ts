@@ -28,8 +28,12 @@ interface Row extends EndedKey {
 }
 
 function shown({ lease, at, unknown }: Row): readonly string[] {
-  if (lease === null) return ["a crashed job's lease", `its token was revoked at ${at}, which also revokes the credential`];
-  return [lease, unknown === true ? 'not found on the server: expired, already revoked, or wrong ID' : `revoked at ${at}`];
+  if (lease === null)
+    return ["a crashed job's lease", `its token was revoked at ${at}, which also revokes the credential`];
+  return [
+    lease,
+    unknown === true ? 'not found on the server: expired, already revoked, or wrong ID' : `revoked at ${at}`,
+  ];
 }
 
 /** `quorate db revoke LEASE...`: waits for the database's own answer, and sees that the server knows the lease no more. */

@@ -21,7 +21,10 @@ const options = {
     value: 'NAME',
     description: 'another database administrator, who can reset the password if it is lost',
   },
-  'second-admin-password-file': { value: 'FILE', description: "a 0600 file with the second administrator's password (default: ask)" },
+  'second-admin-password-file': {
+    value: 'FILE',
+    description: "a 0600 file with the second administrator's password (default: ask)",
+  },
   'old-password-file': {
     value: 'FILE',
     description: 'a file with the current password, to verify that it stops working',
@@ -177,9 +180,13 @@ async function roleFor(context: Context, caller: Caller, { role }: Values, conne
   if (role !== undefined) return checkRole(role);
   const found = await findRole(caller, connection, context.signal);
   if (found !== undefined) return found;
-  throw new QuorateError('usage', `the connection ${connection.name} has no role from which to issue a test credential`, {
-    hint: 'Name a role with --role.',
-  });
+  throw new QuorateError(
+    'usage',
+    `the connection ${connection.name} has no role from which to issue a test credential`,
+    {
+      hint: 'Name a role with --role.',
+    },
+  );
 }
 
 const passwordQuestion = ({ username, name }: Connection): string =>

@@ -31,7 +31,10 @@ export const command = defineCommand({
     ...loginOption,
   },
   examples: [
-    { command: 'quorate db setup app.yaml --account-sql', text: 'prints the SQL that a database administrator must run first' },
+    {
+      command: 'quorate db setup app.yaml --account-sql',
+      text: 'prints the SQL that a database administrator must run first',
+    },
     { command: 'quorate db setup app.yaml', text: 'shows what would change, asks, and applies it' },
     {
       command: 'quorate db setup app.yaml --check',

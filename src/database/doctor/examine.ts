@@ -148,7 +148,11 @@ async function examineServer(
       } catch (error) {
         if (!isQuorateError(error, 'database-denied') && !isQuorateError(error, 'database-failed')) throw error;
         findings.push(
-          warning('unseen', `${what} could not be checked: ${error.message}`, 'Name a database administrator with --admin.'),
+          warning(
+            'unseen',
+            `${what} could not be checked: ${error.message}`,
+            'Name a database administrator with --admin.',
+          ),
         );
       }
     }
@@ -189,12 +193,18 @@ async function end(
   } catch (error) {
     if (!isQuorateError(error, 'lease-unrevoked')) throw error;
     findings.push(
-      fault('revoke', error.message, `${error.hint ?? ''} Check that the role's revocation statements undo its creation statements.`),
+      fault(
+        'revoke',
+        error.message,
+        `${error.hint ?? ''} Check that the role's revocation statements undo its creation statements.`,
+      ),
     );
   }
   const { login, session } = await witness.ask();
   if (login === 'accepted') {
-    findings.push(fault('gone', 'the revoked user can still log in', "Make the role's revocation statements drop the user."));
+    findings.push(
+      fault('gone', 'the revoked user can still log in', "Make the role's revocation statements drop the user."),
+    );
   } else if (login === 'unknown' && hasEntered) {
     findings.push(warning('gone', 'could not determine whether the database rejects the revoked user', 'Try again.'));
   } else if (hasEntered) {

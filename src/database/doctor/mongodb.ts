@@ -3,7 +3,7 @@ import { fault, type Finding, warning } from '../../core/finding.ts';
 import { listSessions, readPrivileges } from '../mongodb-accounts.ts';
 import { asExpected, type Expectation, notExpected } from './rights.ts';
 
-const FIX = "Check the roles in the creation statement:";
+const FIX = 'Check the roles in the creation statement:';
 
 /** What the role should and should not be able to do in `database`, against the rights that MongoDB counts. */
 export async function examineDocuments(
@@ -20,12 +20,18 @@ export async function examineDocuments(
     [isGiver, 'user administration privileges'],
   ] as const) {
     if (isHeld)
-      findings.push(fault('power', `the role has ${power}, which no job needs`, `${FIX} remove the one that grants this.`));
+      findings.push(
+        fault('power', `the role has ${power}, which no job needs`, `${FIX} remove the one that grants this.`),
+      );
   }
   const others = databases.filter((one) => one !== database).map((one) => (one === '*' ? 'every database' : one));
   if (others.length > 0) {
     findings.push(
-      warning('other-database', `the role also has access to ${others.join(', ')}`, `${FIX} remove access that no job needs.`),
+      warning(
+        'other-database',
+        `the role also has access to ${others.join(', ')}`,
+        `${FIX} remove access that no job needs.`,
+      ),
     );
   }
   const can = `${reads ? 'reads' : 'does not read'}, ${writes ? 'writes' : 'does not write'} and ${changes ? 'administers' : 'does not administer'} ${database}`;

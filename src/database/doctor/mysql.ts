@@ -38,7 +38,13 @@ async function otherDatabases(session: DatabaseSession): Promise<readonly Findin
     const others = there.map((one) => String(one['name'])).filter((name) => name !== given && pattern.test(name));
     const fix = `In the role's GRANT statements, write ${given.replaceAll(/(?<!\\)[_%]/g, '\\$&')}, as quorate db setup does.`;
     if (others.length === 0) {
-      return [warning('other-database', `the role's privileges on ${given} also apply to any database whose name matches that pattern`, fix)];
+      return [
+        warning(
+          'other-database',
+          `the role's privileges on ${given} also apply to any database whose name matches that pattern`,
+          fix,
+        ),
+      ];
     }
     return [fault('other-database', `the role's privileges on ${given} also apply to ${others.join(', ')}`, fix)];
   });
@@ -76,22 +82,10 @@ async function brokenObjects(
     const kind = String(row['kind']);
     const fix = `Recreate the ${kind} with a permanent DEFINER, or with SQL SECURITY INVOKER.`;
     if (isAdmin && definer.includes('@') && !known.has(definer)) {
-      return [
-        fault(
-          about,
-          `the ${kind} fails for all users, because its definer ${definer} no longer exists`,
-          fix,
-        ),
-      ];
+      return [fault(about, `the ${kind} fails for all users, because its definer ${definer} no longer exists`, fix)];
     }
     if (pattern?.regexp.test(name) !== true || keepsDefiners) return [];
-    return [
-      fault(
-        about,
-        `the ${kind} will fail once its definer ${name}, a job's temporary user, is dropped`,
-        fix,
-      ),
-    ];
+    return [fault(about, `the ${kind} will fail once its definer ${name}, a job's temporary user, is dropped`, fix)];
   });
 }
 
@@ -120,7 +114,12 @@ export async function leaveOwnView(request: ExamineRequest, own: Probe, findings
   if (request.expectation !== 'migration' || schema === undefined) return;
   if (keepsDefiners(live.revocation)) {
     // To try it would leave a user behind.
-    findings.push(ok('definer', 'a revoked user is locked instead of dropped while it is the definer of a view, trigger, routine or event'));
+    findings.push(
+      ok(
+        'definer',
+        'a revoked user is locked instead of dropped while it is the definer of a view, trigger, routine or event',
+      ),
+    );
     return;
   }
   const quote = quoting('mysql');

@@ -139,11 +139,7 @@ export function judgeOrphans(orphans: readonly MadeUser[], { name }: Connection)
   return orphans.map((one) => {
     const about = namedCheck('user', one.name);
     const since = new Date(one.made * 1000).toISOString();
-    const state = one.hasSession
-      ? ', and has an open session'
-      : one.canLogIn
-        ? ''
-        : ', and can no longer log in';
+    const state = one.hasSession ? ', and has an open session' : one.canLogIn ? '' : ', and can no longer log in';
     const text = `the user has no lease on this server; it was created ${since}${state}`;
     const fix =
       'Check that no other Vault server with a connection of this name created the user. To drop it, run quorate db doctor --admin NAME in a terminal.';

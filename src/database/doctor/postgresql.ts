@@ -198,7 +198,7 @@ export async function leaveOwnTable(request: ExamineRequest, own: Probe, finding
     await drop(credential, 'as itself').catch(() => findings.push(leftBehind('table', table)));
     return;
   }
-  findings.push(ok('revocation', "revocation also works when the user owns a table: the table is reassigned"));
+  findings.push(ok('revocation', 'revocation also works when the user owns a table: the table is reassigned'));
   // Whoever it was handed over to, another credential of the role has a part in.
   const another = await issue(request.caller, request.mount, request.role, { signal: request.signal });
   try {

@@ -176,14 +176,20 @@ export function judgeRights(rights: Rights, expectation: Expectation | undefined
   );
   if (expectation === undefined) return [...findings, notExpected(can)];
   if (expectation === 'read-only' && reads.length === 0) {
-    findings.push(fault('read', 'the role should be able to read, but cannot read any table', "Grant SELECT to the role's group."));
+    findings.push(
+      fault('read', 'the role should be able to read, but cannot read any table', "Grant SELECT to the role's group."),
+    );
   }
   if (expectation === 'read-only' && writes.length > 0) {
     findings.push(fault('write', `the role should be read-only, but can write to ${list(writes)}`, FIX_WRITE));
   }
   if (expectation === 'read-write' && writes.length === 0) {
     findings.push(
-      fault('write', 'the role should be able to write, but cannot write to any table', "Grant INSERT, UPDATE, DELETE to the role's group."),
+      fault(
+        'write',
+        'the role should be able to write, but cannot write to any table',
+        "Grant INSERT, UPDATE, DELETE to the role's group.",
+      ),
     );
   }
   if (expectation !== 'migration' && (makes.length > 0 || drops)) {

@@ -135,7 +135,9 @@ export function judgeLogins(
   const judged = logins.filter((one) => one === undefined || one.name !== undefined || !isNamed(one));
   const findings = judged.flatMap((login): readonly Finding[] => {
     if (login === undefined) {
-      return [warning('login-ttl', "this token may not look up its own TTL; its credentials are revoked when it expires")];
+      return [
+        warning('login-ttl', 'this token may not look up its own TTL; its credentials are revoked when it expires'),
+      ];
     }
     const about = login.name === undefined ? 'login-ttl' : namedCheck('login-ttl', login.name);
     const life = showDuration(Math.floor(login.seconds === Infinity ? 0 : login.seconds));

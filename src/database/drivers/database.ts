@@ -132,7 +132,8 @@ export class DatabaseErrors {
   }
 }
 
-export const FULL_HINT = 'The database has reached its connection limit. Wait for connections to close, or raise the limit.';
+export const FULL_HINT =
+  'The database has reached its connection limit. Wait for connections to close, or raise the limit.';
 
 /** Makes an identifier of any name, as the database writes it. */
 export const quoting =

@@ -91,7 +91,10 @@ function understand(error: unknown, errors: DatabaseErrors): QuorateError {
     return errors.unreachable((cause as { readonly code?: unknown }).code, reachHint(cause));
   }
   if (code === AUTHENTICATION_FAILED) {
-    return errors.refused(code, 'Check that the credential is still valid, and that the user is defined in the admin database.');
+    return errors.refused(
+      code,
+      'Check that the credential is still valid, and that the user is defined in the admin database.',
+    );
   }
   return errors.failed(code, code === NOT_PRIMARY);
 }

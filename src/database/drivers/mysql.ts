@@ -126,7 +126,8 @@ function understand(error: unknown, errors: DatabaseErrors): QuorateError {
     return errors.unreachable(code, FULL.has(Number(errno)) ? FULL_HINT : reachHint(error));
   }
   if (DENIED.has(errno)) {
-    const hint = 'Check that the credential is still valid, and that the user may log in from this machine without a client certificate.';
+    const hint =
+      'Check that the credential is still valid, and that the user may log in from this machine without a client certificate.';
     return errors.refused(errno, hint);
   }
   return errors.failed(errno, READ_ONLY.has(errno));

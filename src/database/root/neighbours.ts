@@ -102,7 +102,9 @@ export async function refuseShared(
     throw new QuorateError(
       'database-account-unfit',
       `${other.name} also uses an account named ${username}; cannot determine whether it is on the same database server as ${mount}/${name}`,
-      { hint: `If it is on another server, add --other-database ${other.name}. Otherwise it would be locked out. ${own}` },
+      {
+        hint: `If it is on another server, add --other-database ${other.name}. Otherwise it would be locked out. ${own}`,
+      },
     );
   }
 }

@@ -38,7 +38,8 @@ export interface Statements {
   readonly revocation_statements: readonly string[];
 }
 
-const HINT = 'Run quorate db setup FILE --account-sql for the statements that create a dedicated account with the required privileges.';
+const HINT =
+  'Run quorate db setup FILE --account-sql for the statements that create a dedicated account with the required privileges.';
 
 export function unfit(admin: string, what: string): QuorateError {
   return new QuorateError('database-account-unfit', `${admin} ${what}`, { hint: HINT });

@@ -35,8 +35,7 @@ export function targetOf({ connection }: Setup, caFile: string | undefined): Dat
 }
 
 const HINTS: Readonly<Partial<Record<SetupConnection['engine'], string>>> = {
-  mongodb:
-    'HashiCorp Vault includes this plugin. For OpenBao, build it and register it in the plugin catalogue.',
+  mongodb: 'HashiCorp Vault includes this plugin. For OpenBao, build it and register it in the plugin catalogue.',
   valkey: 'With HashiCorp Vault, set engine: redis, which also supports Valkey.',
 };
 

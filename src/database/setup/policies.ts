@@ -103,9 +103,13 @@ export async function refuseForeignPolicies(
     if (theirs === undefined || theirs === mount || !(await isThere(session, `${theirs}/roles/${role}`, signal)))
       continue;
     const name = resource.path.slice(POLICY.length);
-    throw new QuorateError('preflight-failed', `the policy ${name} already belongs to the role ${role} of the mount ${theirs}`, {
-      hint: `Policies are named after roles, so role names must be unique across mounts. Rename the role in this file, for example to ${mount}-${role}.`,
-    });
+    throw new QuorateError(
+      'preflight-failed',
+      `the policy ${name} already belongs to the role ${role} of the mount ${theirs}`,
+      {
+        hint: `Policies are named after roles, so role names must be unique across mounts. Rename the role in this file, for example to ${mount}-${role}.`,
+      },
+    );
   }
 }
 

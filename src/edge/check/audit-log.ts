@@ -22,10 +22,15 @@ export async function checkLoggedAddress(
     return fault(AUDIT_LOG_CHECK, error.message, error.hint ?? UNREADABLE_LOG_HINT);
   }
   if (seen.size === 0) {
-    return fault(AUDIT_LOG_CHECK, 'has no entry for this check', "Pass the active node's current audit log to --audit-log.");
+    return fault(
+      AUDIT_LOG_CHECK,
+      'has no entry for this check',
+      "Pass the active node's current audit log to --audit-log.",
+    );
   }
   const [first = ''] = seen;
-  if (seen.size === 1 && first === ownAddress) return ok(AUDIT_LOG_CHECK, `records ${ownAddress} as the client address`);
+  if (seen.size === 1 && first === ownAddress)
+    return ok(AUDIT_LOG_CHECK, `records ${ownAddress} as the client address`);
   return fault(
     AUDIT_LOG_CHECK,
     `records ${[...seen].join(', ')} as the client address, but this machine's address is ${ownAddress}`,

@@ -82,7 +82,9 @@ export async function checkBoundTokens(context: CheckContext, routes: readonly R
     for (const [method, path] of deletions) {
       const reply = await send(method, path).catch(() => undefined);
       if (reply === undefined || reply.status >= 300) {
-        findings.push(warning('remains', `could not confirm that ${path} was deleted`, `${serverCli()} delete ${path}`));
+        findings.push(
+          warning('remains', `could not confirm that ${path} was deleted`, `${serverCli()} delete ${path}`),
+        );
       }
     }
   }

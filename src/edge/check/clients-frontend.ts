@@ -90,7 +90,8 @@ async function checkStrangers(host: string, port: number): Promise<Finding> {
   const about = CLIENT_CERTIFICATE_CHECK;
   const greeting = await greets(host, port, { asks: true });
   if (greeting !== 'closes') {
-    const text = greeting === 'greets' ? 'a client without a certificate gets a response' : `port ${port} is not responding`;
+    const text =
+      greeting === 'greets' ? 'a client without a certificate gets a response' : `port ${port} is not responding`;
     return fault(about, text, REGENERATE_HINT);
   }
   return (await greets(host, port, { asks: true, identity: await createUntrustedIdentity() })) === 'closes'
@@ -142,7 +143,10 @@ async function checkRefusedPaths(
     if (!isRefusedWith(reply, text)) passed.push(`${method} ${path}`);
   }
   return passed.length === 0
-    ? ok(REFUSED_PATHS_CHECK, `the clients frontend refuses ${probes.length} samples of unlisted and ambiguous requests`)
+    ? ok(
+        REFUSED_PATHS_CHECK,
+        `the clients frontend refuses ${probes.length} samples of unlisted and ambiguous requests`,
+      )
     : fault(REFUSED_PATHS_CHECK, `the clients frontend does not refuse ${passed.join(', ')}`, REGENERATE_HINT);
 }
 

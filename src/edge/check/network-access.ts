@@ -15,7 +15,9 @@ export async function checkFirewall(input: CheckInput): Promise<Report> {
   if (isOnProxy(input)) {
     const hint = 'Run the check also from a machine that is not a proxy.';
     return {
-      findings: [warning('servers', 'not tested: this machine is a proxy, which is allowed to reach the servers', hint)],
+      findings: [
+        warning('servers', 'not tested: this machine is a proxy, which is allowed to reach the servers', hint),
+      ],
       untested: [{ code: 'servers', text: "the servers' firewall: this machine is a proxy", hint }],
     };
   }

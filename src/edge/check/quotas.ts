@@ -24,7 +24,9 @@ export async function checkQuotas({ edge, send }: CheckContext): Promise<Report>
   for (const { path, data } of writes) {
     const reply = await send('GET', path);
     const isConfig = path === 'sys/quotas/config';
-    const about = isConfig ? HEALTH_CHECKS_CHECK : { code: 'rate-limit', subject: `rate limit "${path.slice(path.lastIndexOf('/') + 1)}"` };
+    const about = isConfig
+      ? HEALTH_CHECKS_CHECK
+      : { code: 'rate-limit', subject: `rate limit "${path.slice(path.lastIndexOf('/') + 1)}"` };
     if (reply.status === 404) findings.push(fault(about, 'does not exist', PLAN_HINT));
     else if (reply.status !== 200) {
       findings.push(fault(about, `cannot be read (status ${reply.status})`, CAPABILITIES_HINT));
@@ -38,14 +40,20 @@ export async function checkQuotas({ edge, send }: CheckContext): Promise<Report>
   if (others.length > 0) {
     const hint = 'Compare their rates with quotas.yaml, or delete them.';
     findings.push(
-      warning(OTHER_QUOTAS_CHECK, `${cleanText(others.join(', '))}: each replaces the generated limit on its path`, hint),
+      warning(
+        OTHER_QUOTAS_CHECK,
+        `${cleanText(others.join(', '))}: each replaces the generated limit on its path`,
+        hint,
+      ),
     );
   }
   const isListed = list.status === 200 || list.status === 404;
   const hint = `Grant the token the list capability on ${QUOTAS_PATH}.`;
   return {
     findings,
-    untested: isListed ? [] : [{ code: 'other-quotas', text: 'whether other quotas override the generated rate limits', hint }],
+    untested: isListed
+      ? []
+      : [{ code: 'other-quotas', text: 'whether other quotas override the generated rate limits', hint }],
   };
 }
 
@@ -57,7 +65,11 @@ function checkExemptions(
   const exempt = Array.isArray(listed) ? listed.map(String) : [];
   const counted = EXEMPT_PATHS.filter((path) => !exempt.includes(path));
   if (counted.length > 0) {
-    return fault(about, `rate limits apply to ${counted.join(', ')}, so a busy server would fail its health checks`, PLAN_HINT);
+    return fault(
+      about,
+      `rate limits apply to ${counted.join(', ')}, so a busy server would fail its health checks`,
+      PLAN_HINT,
+    );
   }
   const others = exempt.filter((path) => !EXEMPT_PATHS.includes(path));
   const unlimited = others.filter((path) =>

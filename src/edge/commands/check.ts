@@ -66,7 +66,8 @@ export const command = defineCommand({
     const { host, port } = parseAddress(session.peer.address);
     const frontend = await reach(host, port);
     const ownAddress = values.from ?? (frontend.taken ? frontend.from : undefined);
-    if (ownAddress === undefined) throw new QuorateError('server-unreachable', `${session.peer.name} became unreachable`);
+    if (ownAddress === undefined)
+      throw new QuorateError('server-unreachable', `${session.peer.name} became unreachable`);
     const certificate =
       edge.clients === undefined ? undefined : chooseCertificate(context.env, described, session.peer.settings);
     // Not as a cluster's login, which sends more requests than are counted here.
@@ -110,8 +111,11 @@ function reportLines(
   paint: Paint,
 ): readonly string[] {
   // The JSON keeps the released warnings about skipped tests. Here they would appear twice.
-  const shown = findings.filter(({ severity, code }) => severity !== 'warning' || !untested.some((one) => one.code === code));
-  const count = (severity: Finding['severity']): number => shown.filter((finding) => finding.severity === severity).length;
+  const shown = findings.filter(
+    ({ severity, code }) => severity !== 'warning' || !untested.some((one) => one.code === code),
+  );
+  const count = (severity: Finding['severity']): number =>
+    shown.filter((finding) => finding.severity === severity).length;
   const isBad = hasFault(findings);
   const counts = [
     `${count('ok')} passed`,

@@ -51,7 +51,9 @@ export const command = defineCommand({
         throw error;
       }),
     );
-    const { refused, findings } = await context.output.progress('reading the blocklists', () => refresh(sources, before));
+    const { refused, findings } = await context.output.progress('reading the blocklists', () =>
+      refresh(sources, before),
+    );
     const text = refusedText(refused);
     await makeFolder(dirname(file));
     await replaceFile(file, text);

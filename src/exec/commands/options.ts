@@ -16,7 +16,11 @@ export const options = {
     description:
       'a field of a KV secret in the variable NAME; PATH alone gives every field; settings after a comma: version=N, prefix=APP_, names=keep, decode=base64',
   },
-  'kv-file': { value: 'PATH#FIELD=NAME', repeat: true, description: 'like --kv, but NAME holds the path of a private file' },
+  'kv-file': {
+    value: 'PATH#FIELD=NAME',
+    repeat: true,
+    description: 'like --kv, but NAME holds the path of a private file',
+  },
   'env-file': {
     value: 'FILE',
     repeat: true,

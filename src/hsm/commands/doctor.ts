@@ -95,8 +95,7 @@ export const command = defineCommand({
     if (isAlternative && opening === 0) spared.clear();
     // To this seal, or away from it to unseal shares.
     const migrates =
-      findings.some(({ code }) => code === MIGRATION) ||
-      (found.length > 0 && found.every(({ seal }) => seal.disabled));
+      findings.some(({ code }) => code === MIGRATION) || (found.length > 0 && found.every(({ seal }) => seal.disabled));
     const opens = !migrates && !hasFault(findings.filter((one) => !spared.has(one)));
     const { paint } = context.output;
     context.output.result({ findings: findings.map(toFindingJson), opens }, () => [
@@ -147,7 +146,11 @@ async function storedUnder(
   } catch (error) {
     rethrowBug(error);
     findings.push(
-      warning('storage', `cannot check whether the seal decrypts the server's stored keys: ${error.message}`, error.hint),
+      warning(
+        'storage',
+        `cannot check whether the seal decrypts the server's stored keys: ${error.message}`,
+        error.hint,
+      ),
     );
     return undefined;
   }

@@ -27,7 +27,10 @@ export const command = defineCommand({
       command: 'quorate hsm init --slot 3 --label prod-seal --so-pin-file so.pin --pin-file user.pin',
       text: 'initialise without a terminal; this never erases a token',
     },
-    { command: 'quorate hsm init --token old-seal --label prod-seal --erase', text: 'erase "old-seal" and initialise it again' },
+    {
+      command: 'quorate hsm init --token old-seal --label prod-seal --erase',
+      text: 'erase "old-seal" and initialise it again',
+    },
   ],
   async run(context, values) {
     const { erase = false } = values;
@@ -140,9 +143,13 @@ async function prepareToken(
     // Some do not say that they are in use.
     const held = await library.withSession(token, {}, (session) => session.countObjects()).catch(() => 0);
     if (held === 0) return { token, objects: 'nothing' };
-    throw new QuorateError('hsm-token-in-use', 'the token reports that it is not initialised, but it contains objects', {
-      hint: "quorate does not destroy these objects. To erase them, use the vendor's tool.",
-    });
+    throw new QuorateError(
+      'hsm-token-in-use',
+      'the token reports that it is not initialised, but it contains objects',
+      {
+        hint: "quorate does not destroy these objects. To erase them, use the vendor's tool.",
+      },
+    );
   }
   if (!erase) {
     throw new QuorateError('hsm-token-in-use', `token "${token.label}" is already initialised`, {

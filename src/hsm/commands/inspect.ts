@@ -45,7 +45,9 @@ function keyLines(keys: readonly JudgedKey[], paint: Paint): string[] {
   const rows = keys.map(({ label, id, type, key, mechanisms, faults }) => {
     const worst = faults.find(({ severity }) => severity === 'unfit');
     const fit =
-      mechanisms.length === 0 ? paint.bad(`nothing: ${worst?.text ?? 'not a key type for seals'}`) : mechanisms.join(', ');
+      mechanisms.length === 0
+        ? paint.bad(`nothing: ${worst?.text ?? 'not a key type for seals'}`)
+        : mechanisms.join(', ');
     const { sensitive, extractable, local } = key.flags;
     return key.class === 'public'
       ? [printable(label), id, type, '', '', '', fit]

@@ -51,7 +51,8 @@ export const command = defineCommand({
     }
     // A server does not start with two of them.
     output.say("      Add this plugin stanza to the server's configuration, replacing any older one.");
-    if (values.name === undefined) output.say('      quorate hsm config also generates it, together with the seal stanza.');
+    if (values.name === undefined)
+      output.say('      quorate hsm config also generates it, together with the seal stanza.');
     output.result({ ...installed, stanza: stanza.join('\n') }, () => stanza);
     return undefined;
   },

@@ -31,7 +31,8 @@ export const command = defineCommand({
   ],
   async run(context, values) {
     const rounds = values.rounds ?? DEFAULT_ROUNDS.toString();
-    if (!/^[1-9]\d{0,5}$/.test(rounds)) throw new QuorateError('usage', '--rounds must be a whole number from 1 to 999999');
+    if (!/^[1-9]\d{0,5}$/.test(rounds))
+      throw new QuorateError('usage', '--rounds must be a whole number from 1 to 999999');
     const oaepHash = OAEP_HASHES.find((hash) => hash === values['oaep-hash']) ?? 'sha256';
     const id = values['key-id'] === undefined ? undefined : parseKeyId(values['key-id']);
     await withLogin(context, values, {}, async (session, library, token) => {

@@ -133,7 +133,10 @@ export function readConfiguration(
 ): SealSettings {
   const { settings, problems } = inspectConfiguration(config, env, disallowEnvironment);
   if (problems.length === 0) return settings;
-  throw new QuorateError('document-invalid', `seal configuration: ${problems.map(({ message }) => message).join('; ')}`);
+  throw new QuorateError(
+    'document-invalid',
+    `seal configuration: ${problems.map(({ message }) => message).join('; ')}`,
+  );
 }
 
 export interface SettingProblem {
@@ -180,7 +183,9 @@ export function inspectConfiguration(
   const timeout = whole('timeout', 1, 300, DEFAULT_TIMEOUT);
   const names = tokens.map(({ name }) => name);
   for (const name of new Set(names.filter((one, index) => names.indexOf(one) !== index))) {
-    faults.push({ message: `two tokens are called ${JSON.stringify(name)}; identify them by serial instead of token_label` });
+    faults.push({
+      message: `two tokens are called ${JSON.stringify(name)}; identify them by serial instead of token_label`,
+    });
   }
   if (faults.length > 0) {
     const variables = given.map(({ variable }) => variable).join(', ');
@@ -220,7 +225,8 @@ function severalTokens(
     faults.push({ message: `tokens have to be numbered from 1 without gaps, but are ${numbers.join(', ')}` });
   }
   for (const key of common.keys()) {
-    if (isTokenKey(key) && !COMMON.has(key)) faults.push({ message: `${key} has to be set for each token: token1_${key}` });
+    if (isTokenKey(key) && !COMMON.has(key))
+      faults.push({ message: `${key} has to be set for each token: token1_${key}` });
   }
   const shared = [...common].filter(([key]) => COMMON.has(key));
   return numbers.map((number) => [number, new Map([...shared, ...(numbered.get(number) ?? [])])]);
@@ -253,7 +259,8 @@ function readToken(
   }
   const keyLabel = text('key_label');
   const keyId = text('key_id')?.replace(/^0x/i, '').toLowerCase();
-  if (keyLabel === undefined && keyId === undefined) fault('key_label', 'is missing (or key_id): which key', 'key_label');
+  if (keyLabel === undefined && keyId === undefined)
+    fault('key_label', 'is missing (or key_id): which key', 'key_label');
   if (keyId !== undefined && !/^([0-9a-f]{2})+$/.test(keyId)) fault('key_id', 'is not hexadecimal');
   const mechanismText = text('mechanism');
   const mechanism = mechanismText === undefined ? undefined : mechanismOf(mechanismText);

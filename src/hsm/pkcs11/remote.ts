@@ -201,7 +201,9 @@ class Host {
           new QuorateError(
             'hsm-timeout',
             `${this.#path}: no response from the library within ${limit / 1000} s (${method})`,
-            { hint: 'Check that the HSM is powered on and reachable. quorate has terminated the process that was waiting for it.' },
+            {
+              hint: 'Check that the HSM is powered on and reachable. quorate has terminated the process that was waiting for it.',
+            },
           ),
         );
       }, limit);

@@ -16,7 +16,11 @@ import { createPkcs11Opener } from '../../hsm/cli/open-pkcs11.ts';
 /** `quorate rehearse`: a script, a wallet or database credentials, on temporary servers on this machine. */
 export const command = defineCommand({
   arguments: [
-    { name: 'SCRIPT', optional: true, description: 'the ceremony script to rehearse (default: the built-in init template)' },
+    {
+      name: 'SCRIPT',
+      optional: true,
+      description: 'the ceremony script to rehearse (default: the built-in init template)',
+    },
   ],
   options: {
     scenario: {
@@ -98,7 +102,9 @@ export const command = defineCommand({
       file === undefined ? undefined : { text: await readText(resolve(cwd, file)), file },
     );
     if (values.seal !== undefined && agenda.ceremony?.ceremony === 'migrate-seal') {
-      throw new QuorateError('usage', '--seal cannot be used with a migrate-seal script, which specifies its seals', { hint: 'Remove --seal.' });
+      throw new QuorateError('usage', '--seal cannot be used with a migrate-seal script, which specifies its seals', {
+        hint: 'Remove --seal.',
+      });
     }
     const seal = values.seal ?? (needsAutoUnseal(agenda) ? 'transit' : 'shamir');
     const isHsm = seal !== 'shamir' && seal !== 'transit';

@@ -75,7 +75,9 @@ export async function runJob(transcript: Transcript): Promise<JobResult> {
   }
   const proved = outcome.status === 0;
   transcript.note(`The job counted ${ORDER_COUNT} orders as the user ${username}`);
-  transcript.note(`quorate ${proved ? 'revoked the credential, and verified the revocation' : 'COULD NOT VERIFY the revocation'}.`);
+  transcript.note(
+    `quorate ${proved ? 'revoked the credential, and verified the revocation' : 'COULD NOT VERIFY the revocation'}.`,
+  );
   return { username, proved };
 }
 

@@ -105,9 +105,13 @@ async function placeOf(asker: Asker, path: string, signal: AbortSignal): Promise
   const rest = path.slice(mount.length + 1);
   if (rest === '' || rest.endsWith('/')) throw new QuorateError('usage', 'PATH must name a secret, not a folder');
   if (isVersioned) return { mount, path: rest };
-  throw new QuorateError('server-unsupported', `${mount} is a KV version 1 engine, which does not support check-and-set`, {
-    hint: `Upgrade it to version 2: ${serverCli()} kv enable-versioning ${mount}`,
-  });
+  throw new QuorateError(
+    'server-unsupported',
+    `${mount} is a KV version 1 engine, which does not support check-and-set`,
+    {
+      hint: `Upgrade it to version 2: ${serverCli()} kv enable-versioning ${mount}`,
+    },
+  );
 }
 
 /** @param undo takes back a value that is not stored, and describes the result. @returns the new version. */
@@ -151,7 +155,8 @@ async function takeBack(
   env: Readonly<Record<string, string>>,
   printed: Uint8Array,
 ): Promise<string> {
-  const left = 'The new value was not stored and is still valid: revoke it in the system that issued it, then run this command again.';
+  const left =
+    'The new value was not stored and is still valid: revoke it in the system that issued it, then run this command again.';
   if (undo === undefined) return `${left} Use --undo PROGRAM to automate the revocation.`;
   const text = new Secret(printed);
   try {

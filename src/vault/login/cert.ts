@@ -37,9 +37,13 @@ export const understandCertificate =
       });
     }
     if (says(/no chain matching all constraints/i)) {
-      return new QuorateError('login-claims', `${name} trusts the client certificate, but does not allow any of its names at ${at}`, {
-        hint: "Compare the certificate's names and extensions with the role's constraints, such as allowed_common_names and allowed_dns_sans.",
-      });
+      return new QuorateError(
+        'login-claims',
+        `${name} trusts the client certificate, but does not allow any of its names at ${at}`,
+        {
+          hint: "Compare the certificate's names and extensions with the role's constraints, such as allowed_common_names and allowed_dns_sans.",
+        },
+      );
     }
     if (says(/failed to match all constraints/i)) {
       const role = auth.role === undefined ? 'a role' : `role ${auth.role} exists and`;

@@ -65,9 +65,7 @@ export function understandToken(login: TokenLogin): Understand {
     if (says(/signature|three parts|malformed/i)) {
       return new QuorateError(
         'login-untrusted',
-        claims === undefined
-          ? 'the supplied token is not a JWT'
-          : `this JWT is not signed by a key that ${at} trusts`,
+        claims === undefined ? 'the supplied token is not a JWT' : `this JWT is not signed by a key that ${at} trusts`,
         {
           hint: `Check that the auth method is configured for the JWT's issuer.${saying(claims, 'iss')}`,
         },
@@ -124,9 +122,7 @@ export function timeRefusal(seen: {
   if (early) {
     const ahead = (claims?.begins ?? now) - now;
     const issuer =
-      ahead > SKEW && clocks === ''
-        ? ` The JWT becomes valid in ${seconds(ahead)}: the issuer's clock is ahead.`
-        : '';
+      ahead > SKEW && clocks === '' ? ` The JWT becomes valid in ${seconds(ahead)}: the issuer's clock is ahead.` : '';
     return new QuorateError('login-clock', `${peer} reports that the JWT for ${at} is not valid yet`, {
       hint: `Synchronise the clocks (NTP).${clocks}${issuer}`,
     });

@@ -41,9 +41,13 @@ export async function applyChanges(session: Session, changes: readonly Change[],
     const isOld = (now: Change): boolean => now.state !== 'same' && sameChange(now, change);
     const after = await readBackFrom(resource.path, () => findChange(session, resource, signal), isOld, { signal });
     if (after.state !== 'same') {
-      throw new QuorateError('server-response', `${resource.path} was written, but reading it back returns different values`, {
-        hint: 'Another client may be changing it. Run the setup again to see the differences.',
-      });
+      throw new QuorateError(
+        'server-response',
+        `${resource.path} was written, but reading it back returns different values`,
+        {
+          hint: 'Another client may be changing it. Run the setup again to see the differences.',
+        },
+      );
     }
     options.onDone(change);
   }

@@ -118,9 +118,13 @@ async function loadCustodianKeys(
         });
       });
       if (key.fingerprint === pgp.fingerprint) return { custodian, key };
-      throw new QuorateError('key-unusable', `${pgp.file} does not contain the key that quorate.yaml pins for ${name}`, {
-        hint: `The file's key has the fingerprint ${key.fingerprint}. Ask ${name} which fingerprint is correct.`,
-      });
+      throw new QuorateError(
+        'key-unusable',
+        `${pgp.file} does not contain the key that quorate.yaml pins for ${name}`,
+        {
+          hint: `The file's key has the fingerprint ${key.fingerprint}. Ask ${name} which fingerprint is correct.`,
+        },
+      );
     }),
   );
 }

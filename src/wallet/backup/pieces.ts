@@ -99,7 +99,10 @@ export async function openBackup(
     passphrase.wipe();
   });
   if (salted === undefined)
-    throw invalidBackup(`cannot decrypt ${SHARES_FILE} with the custodians' pieces`, 'Use the backup of another epoch.');
+    throw invalidBackup(
+      `cannot decrypt ${SHARES_FILE} with the custodians' pieces`,
+      'Use the backup of another epoch.',
+    );
   try {
     assertSaltedShare(salted, manifest.header);
     return salted;

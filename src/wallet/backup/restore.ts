@@ -22,13 +22,19 @@ export interface RestoreState {
 export async function inspectRestore(wallet: Wallet, node: Node, signed: SignedManifest): Promise<RestoreState> {
   const { header } = signed.manifest;
   if (header.node !== node.name) {
-    throw invalidBackup(`this backup belongs to the node ${header.node}`, 'Restore a share only on the node that it belongs to.');
+    throw invalidBackup(
+      `this backup belongs to the node ${header.node}`,
+      'Restore a share only on the node that it belongs to.',
+    );
   }
   const { commit } = verifyManifest(wallet, signed);
   const view = viewOf(wallet, await node.store.statements());
   const stored = view.epochs.get(header.epoch);
   if (stored?.commit !== undefined && stored.commit !== commit) {
-    throw invalidBackup(`the backup does not match the shares that the nodes committed as epoch ${header.epoch}`, 'Use the backup of this wallet.');
+    throw invalidBackup(
+      `the backup does not match the shares that the nodes committed as epoch ${header.epoch}`,
+      'Use the backup of this wallet.',
+    );
   }
   const committed = Math.max(view.committed, (await stateOf(node)).committed);
   const isInStore = stored?.commit !== undefined;

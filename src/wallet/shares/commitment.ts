@@ -86,7 +86,9 @@ function publicOn<P extends Point<P>>(curve: Curve<P>, header: Public): string {
 
 function pointsOf<P extends Point<P>>(curve: Curve<P>, { threshold, commitment }: Public): readonly P[] {
   if (commitment.length !== threshold) {
-    throw mismatch(`a threshold of ${threshold} requires ${threshold} points in the commitment, not ${commitment.length}`);
+    throw mismatch(
+      `a threshold of ${threshold} requires ${threshold} points in the commitment, not ${commitment.length}`,
+    );
   }
   try {
     return commitment.map((hex) => {

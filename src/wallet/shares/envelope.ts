@@ -72,9 +72,13 @@ const INFO = new TextEncoder().encode(SHARE.format);
 /** @throws QuorateError `share-invalid` for a share that is empty or too large. */
 export function assertShareSize({ length }: Uint8Array): void {
   if (length > 0 && length <= MAX_SHARE_BYTES) return;
-  throw new QuorateError('share-invalid', `a key share must have 1 to ${MAX_SHARE_BYTES} bytes, but this one has ${length}`, {
-    hint: 'Check that the program succeeded, and that this is the right file or file descriptor.',
-  });
+  throw new QuorateError(
+    'share-invalid',
+    `a key share must have 1 to ${MAX_SHARE_BYTES} bytes, but this one has ${length}`,
+    {
+      hint: 'Check that the program succeeded, and that this is the right file or file descriptor.',
+    },
+  );
 }
 
 /**

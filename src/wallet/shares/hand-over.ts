@@ -102,7 +102,8 @@ export function becomeProgram(
     try {
       // Node keeps only descriptors 0 to 2 open over execve: the lowest free one, 0, carries the file to the shell.
       closeSync(0);
-      if (openSync(path, constants.O_RDONLY) !== 0) throw new QuorateError('bug', 'cannot reuse the standard input descriptor to pass the shares');
+      if (openSync(path, constants.O_RDONLY) !== 0)
+        throw new QuorateError('bug', 'cannot reuse the standard input descriptor to pass the shares');
     } finally {
       unlinkSync(path);
     }
@@ -112,7 +113,10 @@ export function becomeProgram(
     bytes.fill(0);
   }
   if (process.execve === undefined)
-    throw new QuorateError('program-failed', 'cannot start the program: this version of Node.js does not support process.execve');
+    throw new QuorateError(
+      'program-failed',
+      'cannot start the program: this version of Node.js does not support process.execve',
+    );
   const script = `exec "$@" ${SHARES_DESCRIPTOR}<&0 </dev/null`;
   process.execve('/bin/sh', ['sh', '-c', script, 'sh', file, ...args], {
     ...env,

@@ -106,7 +106,8 @@ export async function fileKeys(home: string, wallet: string, credentials?: strin
         if (!isQuorateError(error, 'file-exists')) throw error;
       });
       const opener = await read(epoch);
-      if (opener === undefined) throw new QuorateError('file-missing', `${fileOf(epoch)} disappeared after it was created`);
+      if (opener === undefined)
+        throw new QuorateError('file-missing', `${fileOf(epoch)} disappeared after it was created`);
       return opener.key;
     },
     epochs: async () => {
@@ -141,7 +142,7 @@ export function stateFile(home: string, wallet: string): NodeStateFile {
       const result = v.safeParse(v.pipe(v.string(), v.parseJson(), v.array(publishedSchema)), text ?? '[]');
       if (result.success) return result.output;
       throw new QuorateError('file-invalid', `${recordFile} is not a valid commit record`, {
-        hint: "Copy the file from another node, or restore a backup, which also contains the commit record.",
+        hint: 'Copy the file from another node, or restore a backup, which also contains the commit record.',
       });
     },
     writeRecord: (record) => replaceFile(recordFile, `${JSON.stringify(record)}\n`),

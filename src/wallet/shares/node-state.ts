@@ -72,7 +72,8 @@ export async function committedEpoch(
 export function requireCommitted(wallet: Wallet, view: WalletView): EpochView {
   const current = view.epochs.get(view.committed);
   if (current?.commit !== undefined) return current;
-  const unknownKeys = 'If an epoch was committed before, a signing key in quorate.yaml was changed without quorate shares replace-key.';
+  const unknownKeys =
+    'If an epoch was committed before, a signing key in quorate.yaml was changed without quorate shares replace-key.';
   throw new QuorateError('epoch-uncommitted', `${wallet.name} has no committed epoch yet`, {
     hint: `First stage the share of every node with quorate shares put, then run quorate shares refresh.${view.rejected > 0 ? ` ${unknownKeys}` : ''}`,
   });

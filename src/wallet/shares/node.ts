@@ -118,7 +118,11 @@ async function signCommit(
   const decision = hashOf(text);
   const { decided } = state;
   if (decided !== undefined && (decided.epoch > epoch || (decided.epoch === epoch && decided.decision !== decision))) {
-    throw conflict(wallet, epoch, 'this node has already abandoned this epoch, signed a different commit record for it, or moved on to a later epoch');
+    throw conflict(
+      wallet,
+      epoch,
+      'this node has already abandoned this epoch, signed a different commit record for it, or moved on to a later epoch',
+    );
   }
   // The decision is final, and its signature may be out already. Holding it back now would block every later epoch.
   if (decided?.epoch === epoch) return publish(node, 'commit', text);

@@ -167,7 +167,7 @@ async function recoveryHint(wallet: Wallet, node: Node, epoch: number | EpochVie
       : []),
   ];
   const copy = inStore
-    ? "Recover the share from a cluster snapshot taken after the last refresh, or with kv undelete if it was deleted."
+    ? 'Recover the share from a cluster snapshot taken after the last refresh, or with kv undelete if it was deleted.'
     : "Check --home: only the node's folder or HSM has this key.";
   const final =
     'This wallet needs all its nodes: without this share or a backup of it, the key is lost. Delete nothing.';

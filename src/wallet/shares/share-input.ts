@@ -80,7 +80,8 @@ export function parseShareDocument(text: string): ShareDocument {
     throw asDocument(text.trim() === '' ? 'it is empty' : 'it is not a JSON object');
   }
   const fields = parsed.output;
-  if (Object.keys(fields).some((key) => !KEYS.includes(key))) throw asDocument(`the only allowed keys are ${KEYS.join(', ')}`);
+  if (Object.keys(fields).some((key) => !KEYS.includes(key)))
+    throw asDocument(`the only allowed keys are ${KEYS.join(', ')}`);
   const optional = <T>(key: string, parse: (value: unknown, refuse: Refuse) => T): T | undefined =>
     fields[key] === undefined ? undefined : parse(fields[key], asDocument);
   return {

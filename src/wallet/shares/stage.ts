@@ -192,12 +192,20 @@ async function assertStageable(
   }
   if (epoch <= view.committed) throw conflict(wallet, epoch, `epoch ${view.committed} is already committed`);
   if (epoch <= lastFormerEpoch(wallet)) {
-    throw conflict(wallet, epoch, `a former signing key is still valid for this epoch; use a number above ${lastFormerEpoch(wallet)}`);
+    throw conflict(
+      wallet,
+      epoch,
+      `a former signing key is still valid for this epoch; use a number above ${lastFormerEpoch(wallet)}`,
+    );
   }
   if ((state.decided?.epoch ?? 0) > epoch) throw conflict(wallet, epoch, 'a later epoch is in progress');
   const isAbandoned = state.decided?.epoch === epoch && state.decided.decision === 'abandoned';
   if (isAbandoned || isHopeless(view.epochs.get(epoch) ?? emptyEpoch(epoch))) {
-    throw conflict(wallet, epoch, 'this epoch was abandoned, or a node signed contradictory statements for it; use the next number');
+    throw conflict(
+      wallet,
+      epoch,
+      'this epoch was abandoned, or a node signed contradictory statements for it; use the next number',
+    );
   }
 }
 
@@ -212,9 +220,13 @@ async function leaveLostEpoch(wallet: Wallet, node: Node, state: NodeState, view
 function assertNoOpenVote(wallet: Wallet, node: Node, state: NodeState, view: WalletView, epoch: number): void {
   const open = findOpenVote(node.name, state, view);
   if (open === undefined || open >= epoch || open <= view.committed) return;
-  throw new QuorateError('epoch-conflict', `${wallet.name}: this node has already signed epoch ${open}, which is still in progress`, {
-    hint: 'Finish it with quorate shares refresh on all nodes, or abandon it on a node that has not signed it.',
-  });
+  throw new QuorateError(
+    'epoch-conflict',
+    `${wallet.name}: this node has already signed epoch ${open}, which is still in progress`,
+    {
+      hint: 'Finish it with quorate shares refresh on all nodes, or abandon it on a node that has not signed it.',
+    },
+  );
 }
 
 /** An earlier attempt that is still open would keep the node waiting for shares that will never come. */
@@ -238,7 +250,11 @@ async function store(
   if ((await ownEnvelope(wallet, node, epoch)) === undefined) {
     if ((await stateOf(node)).decided?.epoch === epoch || view.epochs.get(epoch)?.staged.has(node.name) === true) {
       // Encrypted again, it would be another envelope than the one that the nodes were told of.
-      throw conflict(wallet, epoch, 'this node has already staged this epoch, but the share is missing from its store; use the next number');
+      throw conflict(
+        wallet,
+        epoch,
+        'this node has already staged this epoch, but the share is missing from its store; use the next number',
+      );
     }
     await assertRoom(wallet, node, header);
     const text = await sealShare(share, header, await node.keys.make(epoch));
@@ -260,11 +276,15 @@ async function store(
 /** Going back is the way out of a store that is full of bad epochs, so the limit does not apply to it. */
 async function assertRoom(wallet: Wallet, node: Node, { from }: Omit<Header, 'hash'>): Promise<void> {
   if (from !== undefined || (await node.store.headers()).length < MAX_STORED_EPOCHS) return;
-  throw new QuorateError('epoch-conflict', `${wallet.name}: the store has reached its limit of ${MAX_STORED_EPOCHS} epochs`, {
-    hint:
-      'Confirm the committed epoch with quorate shares confirm, so that the earlier ones are retired. Abandon staged ' +
-      'epochs with quorate shares refresh WALLET --node NODE --abandon EPOCH.',
-  });
+  throw new QuorateError(
+    'epoch-conflict',
+    `${wallet.name}: the store has reached its limit of ${MAX_STORED_EPOCHS} epochs`,
+    {
+      hint:
+        'Confirm the committed epoch with quorate shares confirm, so that the earlier ones are retired. Abandon staged ' +
+        'epochs with quorate shares refresh WALLET --node NODE --abandon EPOCH.',
+    },
+  );
 }
 
 function isSame(own: OwnShare, header: Omit<Header, 'hash'>, share: Uint8Array): boolean {

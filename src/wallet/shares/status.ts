@@ -181,7 +181,8 @@ function keptAdvice(
   current: EpochView,
   { first, last }: NonNullable<WalletStatus['kept']>,
 ): Advice {
-  const which = first < last ? `Epochs ${first} to ${last} are kept, and their shares` : `Epoch ${last} is kept, and its shares`;
+  const which =
+    first < last ? `Epochs ${first} to ${last} are kept, and their shares` : `Epoch ${last} is kept, and its shares`;
   const unconfirmed = unconfirmedNodes(wallet, view, current);
   const isBlocked = lostNodes(wallet, current).length > 0 || missingBackups(wallet, current).length > 0;
   const confirm = `quorate shares confirm ${wallet.name} --node NODE`;

@@ -53,7 +53,8 @@ export async function tokenKeys(session: TokenSession, wallet: string): Promise<
         await session.generateP256({ label, id: idOf(label) }, 'derive');
       }
       const made = await opener(epoch);
-      if (made === undefined) throw new QuorateError('hsm-key-missing', `the key ${label} is missing from the HSM token`);
+      if (made === undefined)
+        throw new QuorateError('hsm-key-missing', `the key ${label} is missing from the HSM token`);
       return made.key;
     },
     epochs: async () => {

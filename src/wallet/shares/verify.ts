@@ -78,7 +78,11 @@ export async function verifyWallet(
     if (key !== undefined) keys.set(epoch.epoch, key);
     const named = headers[0]?.commitment[0];
     if (named !== undefined && !isSameKey(named, wallet.publicKey ?? named)) {
-      findings.push({ verdict: 'wrong', epoch: epoch.epoch, text: 'its public key does not match the one in quorate.yaml' });
+      findings.push({
+        verdict: 'wrong',
+        epoch: epoch.epoch,
+        text: 'its public key does not match the one in quorate.yaml',
+      });
     }
   }
   if (new Set(keys.values()).size > 1) {
@@ -229,7 +233,14 @@ function envelopeFindings(wallet: Wallet, epochs: readonly EpochView[], { node, 
     }
     if (hashOf(one.text) !== stated.envelope) {
       if (view.commit !== undefined && isCommittedEnvelope(wallet, view, one, readStatement(SHARE, one.text).header)) {
-        return [{ verdict: 'good', node, epoch, text: 'its encrypted share was restored from a backup, and matches the staged header' }];
+        return [
+          {
+            verdict: 'good',
+            node,
+            epoch,
+            text: 'its encrypted share was restored from a backup, and matches the staged header',
+          },
+        ];
       }
       return [{ verdict: 'wrong', node, epoch, text: 'its stored share differs from the share that it staged' }];
     }

@@ -101,7 +101,10 @@ export async function identityFaults(
   const file = join(folder, FILES.node);
   const pem = await readSecretFile(file).catch(missing);
   const trusted = await readText(join(folder, FILES.peers)).catch(missing);
-  const faults = trusted?.trim() === bundle(peers).trim() ? [] : [`${FILES.peers} does not contain the other nodes' pinned root certificates`];
+  const faults =
+    trusted?.trim() === bundle(peers).trim()
+      ? []
+      : [`${FILES.peers} does not contain the other nodes' pinned root certificates`];
   if (pem === undefined) return { faults: [...faults, `${file} does not exist`] };
   let certificate: X509Certificate;
   let fits: boolean;

@@ -141,9 +141,13 @@ export async function trustOf(wallet: Wallet, pinned: ReadonlyMap<string, string
   );
   const shared = [...new Set(sharedNames(roots))];
   if (shared.length > 0) {
-    throw new QuorateError('policy', `the root certificates of two nodes of ${wallet.name} both cover ${shared.join(', ')}`, {
-      hint: 'Recreate the root certificate of one of the nodes, without that name.',
-    });
+    throw new QuorateError(
+      'policy',
+      `the root certificates of two nodes of ${wallet.name} both cover ${shared.join(', ')}`,
+      {
+        hint: 'Recreate the root certificate of one of the nodes, without that name.',
+      },
+    );
   }
   const own = roots.find((root) => root.node === node);
   if (own === undefined) throw new QuorateError('usage', `${wallet.name} has no node with that name`);

@@ -26,7 +26,8 @@ export const normalJson = ({ id, name, kind, days, usual, limits }: Normal): Rec
 
 /** What is normal for all, the busiest first: what each comes to in ten minutes on most days, and the highest that is normal. */
 export function overviewLines(all: readonly Normal[]): string[] {
-  if (all.length === 0) return ['No baseline yet: each identity needs one day of logs, and the full baseline needs two weeks.'];
+  if (all.length === 0)
+    return ['No baseline yet: each identity needs one day of logs, and the full baseline needs two weeks.'];
   const people = [...byId(all).values()];
   const busiest = people.toSorted((one, other) => sumOf(other) - sumOf(one)).slice(0, MOST);
   const rows = busiest.map((normals) => [

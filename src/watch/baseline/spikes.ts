@@ -10,7 +10,8 @@ const RULE = 'spike';
 /** One that stands out for longer is the same alert. */
 const QUIET = 3600;
 
-const ASK = 'Contact the owner of this identity. If the activity is unexplained, revoke its tokens, and rotate its credentials';
+const ASK =
+  'Contact the owner of this identity. If the activity is unexplained, revoke its tokens, and rotate its credentials';
 const TEXTS: Readonly<Record<Kind, Pick<Finding, 'severity' | 'why' | 'next'> & { readonly counted: string }>> = {
   secrets: {
     severity: 'critical',

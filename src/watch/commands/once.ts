@@ -62,7 +62,8 @@ export async function watchOnce(
   const alerts = [...over, ...watcher.open].toSorted((a, b) => a.first - b.first);
   refuseNoLog(alerts, logs);
   show(context, alerts, logs, manual);
-  if (judged === 0) context.output.warn(`nothing was evaluated: there is no audit entry${sinceText(from)}. ${IS_IT_ON}`);
+  if (judged === 0)
+    context.output.warn(`nothing was evaluated: there is no audit entry${sinceText(from)}. ${IS_IT_ON}`);
   const gaps = logs.flatMap(describeGaps);
   if (gaps.length > 0) warn(`${gaps.join('. ')}. ${UNREADABLE_LOG_HINT}`);
   return alerts.length > 0 || judged === 0 || gaps.length > 0 ? EXIT.unverified : EXIT.done;
@@ -79,7 +80,8 @@ function parseSince(text: string, now: number): number {
   const seconds = parseDuration(text);
   const at =
     seconds === undefined ? Date.parse(/^\d{4}-\d\d-\d\d(?:T|$)/.test(text) ? text : '') : now - seconds * 1000;
-  if (Number.isNaN(at)) throw new QuorateError('usage', '--since must be a duration or a time, such as 24h or 2026-12-24T08:00:00Z');
+  if (Number.isNaN(at))
+    throw new QuorateError('usage', '--since must be a duration or a time, such as 24h or 2026-12-24T08:00:00Z');
   return at;
 }
 

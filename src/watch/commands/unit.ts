@@ -27,7 +27,9 @@ export async function watchUnit(
   const given = [...(config === undefined ? [] : ['--config', config.file]), ...words];
   const login = Object.values(config?.watch.auth ?? {}).filter((one) => one !== undefined);
   for (const path of [...given, ...login].filter((word) => HIDDEN.test(word))) {
-    context.output.warn(`the systemd unit cannot read ${path}: move it to a folder such as /etc/quorate, and use the new path`);
+    context.output.warn(
+      `the systemd unit cannot read ${path}: move it to a folder such as /etc/quorate, and use the new path`,
+    );
   }
   if (login.length === 0 && !words.some((word) => /^--login(?:=|$)/.test(word))) {
     context.output.say('The service will not check API key expiry: to enable that, set watch: auth in quorate.yaml');

@@ -123,7 +123,9 @@ export const command = defineCommand({
     const ceremonies = records === undefined ? undefined : await openCeremonies(records, warn);
     const underWay = ceremonies === undefined ? undefined : new CeremoniesUnderWay(ceremonies);
     const busy = (): QuorateError =>
-      new QuorateError('usage', `another quorate watch process is using ${stateFile}`, { hint: 'Give each process a separate --state FILE.' });
+      new QuorateError('usage', `another quorate watch process is using ${stateFile}`, {
+        hint: 'Give each process a separate --state FILE.',
+      });
     const end = await exclusively(`${stateFile}.lock`, { patience: 5000, busy }, () =>
       follow({
         ...judges,

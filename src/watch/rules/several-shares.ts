@@ -7,7 +7,7 @@ import type { SharePaths } from './share-paths.ts';
 const ADVICE: Advice = {
   rule: 'several-shares',
   severity: 'critical',
-  why: "One identity requested the key shares of several MPC nodes. With a threshold of shares, it could sign for the wallet.",
+  why: 'One identity requested the key shares of several MPC nodes. With a threshold of shares, it could sign for the wallet.',
   next: 'Block this identity, and run quorate separation prove. Then refresh the shares: quorate shares refresh.',
   quiet: 3600,
 };

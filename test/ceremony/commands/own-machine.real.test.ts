@@ -105,7 +105,9 @@ it('completes an init and, with the pasted login, a rotation', async () => {
   const init = start('init', 'init.yaml');
   expect(await init.waitFor(asks('Alice, where will you decrypt'))).toContain('must submit their new shares');
   for (const person of people) await proveOnOwnMachine(init, person);
-  expect(await init.waitFor(asks('Share 1 of 2: who submits it'))).toContain('Alice, Bo verified their share on another machine');
+  expect(await init.waitFor(asks('Share 1 of 2: who submits it'))).toContain(
+    'Alice, Bo verified their share on another machine',
+  );
   const resumedInit = await stopAndFollowHint(init);
   await everyoneJoins('unseal', newShare);
   expect((await resumedInit.exit).code, resumedInit.screen()).toBe(0);

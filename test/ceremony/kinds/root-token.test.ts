@@ -77,7 +77,9 @@ describe('a root-token ceremony', () => {
     await expectDone(ceremony.folder);
     expect(await countOf(ceremony.folder)).toMatchObject({ ok: true, facts: { before: 1, left: 1 } });
     const events = await eventsOf(ceremony.folder ?? '');
-    const restarts = events.filter((one) => one.event === 'exception' && one.decision.includes('restarted with a new nonce'));
+    const restarts = events.filter(
+      (one) => one.event === 'exception' && one.decision.includes('restarted with a new nonce'),
+    );
     expect(restarts).toHaveLength(2);
   });
 

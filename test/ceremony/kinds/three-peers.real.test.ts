@@ -263,7 +263,9 @@ describe('a seal of three peers', () => {
       });
       const { folder } = await (await prepare({ script: SEAL, setting, people: { act: restart } })).start();
       const asked = (await eventsOf(folder)).flatMap((one) => (one.event === 'people' ? [one.say] : []));
-      expect(asked).toEqual([expect.stringMatching(/^Restart the server of peer-1, because Vault cannot seal a standby/)]);
+      expect(asked).toEqual([
+        expect.stringMatching(/^Restart the server of peer-1, because Vault cannot seal a standby/),
+      ]);
       expect(await standings(live)).toEqual([SEALED, SEALED, SEALED]);
       await unsealAll(live);
     },

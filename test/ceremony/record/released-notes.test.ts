@@ -45,9 +45,18 @@ it.each<[string, RecordEvent]>([
   ['no receipts show that a quorum gave their recovery shares: they are given again', { event: 'quorum.unproved' }],
   ['plan: 12 write sys/policies/acl/app is done', { event: 'plan.done', action: 12 }],
   ['custodians have tickets for this ceremony: the audit log names them', { event: 'tickets.bound' }],
-  ['about to start a rotation of the root key, for a trial', { event: 'capability.testing', purpose: 'rotate-root-key' }],
-  ['about to start a rotation of the recovery key, for a trial', { event: 'capability.testing', purpose: 'rotate-recovery-key' }],
-  ['about to start the generation of a root token, for a trial', { event: 'capability.testing', purpose: 'generate-root' }],
+  [
+    'about to start a rotation of the root key, for a trial',
+    { event: 'capability.testing', purpose: 'rotate-root-key' },
+  ],
+  [
+    'about to start a rotation of the recovery key, for a trial',
+    { event: 'capability.testing', purpose: 'rotate-recovery-key' },
+  ],
+  [
+    'about to start the generation of a root token, for a trial',
+    { event: 'capability.testing', purpose: 'generate-root' },
+  ],
   // For people alone.
   ['the ceremony lock of another one, which came back, is free', { event: 'note', text: 'unchanged' }],
 ])('reads "%s" as an event of its own', (text, event) => {
@@ -79,6 +88,9 @@ it('knows where an interrupted rotation of the released version stood', async ()
 it('recognises a manual snapshot of a released version', () => {
   const envelope = { step: '3', seq: 7, time: '2027-01-12T10:00:00.000Z', prev: 'none' };
   const read = (say: string): RecordLine => typed({ ...envelope, event: 'people', say, fields: {} });
-  expect(read('Take a snapshot of the storage (consul) now, with its own tools.')).toHaveProperty('purpose', 'snapshot');
+  expect(read('Take a snapshot of the storage (consul) now, with its own tools.')).toHaveProperty(
+    'purpose',
+    'snapshot',
+  );
   expect(read('Open the bags.')).not.toHaveProperty('purpose');
 });

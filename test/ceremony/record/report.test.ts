@@ -116,7 +116,10 @@ describe('the report', () => {
     ['It is not complete: the record ends in step 1, so it was interrupted or is still running.', [started]],
     ['is not complete; the record does not show whether the new shares are valid.', [issued('Bo'), error('sealed')]],
     ['is not complete; the new shares are valid.', [issued('Bo'), liveSet('new'), error('sealed')]],
-    ['is not complete; the new shares are invalid and cannot be used.', [issued('Bo'), liveSet('old'), error('sealed')]],
+    [
+      'is not complete; the new shares are invalid and cannot be used.',
+      [issued('Bo'), liveSet('old'), error('sealed')],
+    ],
     [
       'It was completed after 1 interruption, with 1 exception listed below.',
       [error('cancelled'), { event: 'ceremony.resumed', from: digestOf(''), quorate: opened.quorate }, closed()],

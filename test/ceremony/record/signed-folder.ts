@@ -85,6 +85,8 @@ export async function makeSignedFolder(): Promise<SignedFolder> {
     },
     verify,
     failures: async (folder, more) =>
-      (await verify(folder, more)).findings.filter(({ severity }) => severity === 'error').map(({ subject }) => subject),
+      (await verify(folder, more)).findings
+        .filter(({ severity }) => severity === 'error')
+        .map(({ subject }) => subject),
   };
 }

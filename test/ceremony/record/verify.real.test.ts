@@ -187,7 +187,9 @@ describe('a harmed folder', () => {
     const files = ['CHECK.txt', 'record.jsonl', 'report.html', 'roster.yaml', 'shares/zoë.asc'];
     writeFileSync(join(folder, 'SHA256SUMS'), execFileSync('sha256sum', files, { cwd: folder }));
     const notes = (await verify(folder)).findings.filter(({ severity }) => severity === 'note');
-    expect(notes.map(({ message }) => message)).toEqual([expect.stringMatching(/^CHECK\.txt was written by another version of quorate, or edited/)]);
+    expect(notes.map(({ message }) => message)).toEqual([
+      expect.stringMatching(/^CHECK\.txt was written by another version of quorate, or edited/),
+    ]);
   });
 
   test('a record that was changed after it was signed is not blamed on the keys', async () => {

@@ -87,7 +87,10 @@ describe('a new root key of a cluster that unseals itself', () => {
       setting: { accepted: new Map([['rights', 'a test']]), login: loginWith(servers.login(/^sys\/rotate\/root$/)) },
     });
     const error = await ceremony.start().catch((thrown: unknown) => thrown);
-    expect(error).toMatchObject({ code: 'preflight-failed', hint: expect.stringContaining('submit all recovery shares again') as string });
+    expect(error).toMatchObject({
+      code: 'preflight-failed',
+      hint: expect.stringContaining('submit all recovery shares again') as string,
+    });
     expect(underWay(servers)).toBe(false);
     const before = await eventsOf(ceremony.folder);
     expect(before.some((one) => one.event === 'lock' && one.state === 'released')).toBe(false);
@@ -107,8 +110,7 @@ describe('a new root key of a cluster that unseals itself', () => {
     /** What happens each time that receipts are waited for: none comes yet, or (null) none will come. */
     let waiting: (() => Promise<null | undefined>)[] = [];
     const said: string[] = [];
-    const unauthorised = (): readonly string[] =>
-      said.filter((line) => line.includes('no receipts confirm a quorum'));
+    const unauthorised = (): readonly string[] => said.filter((line) => line.includes('no receipts confirm a quorum'));
     let diesBeforeInviting = false;
     const remote: RemoteCustodians = {
       key: createSessionKey(),

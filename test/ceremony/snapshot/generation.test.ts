@@ -53,7 +53,9 @@ describe('findRoster', () => {
   });
 
   it('never assumes a roster that was in doubt when the snapshot was saved', () => {
-    expect(() => findRoster(snapshot(3, 2), { current: FIRST, doubted: FIRST })).toThrow('keys changed before the snapshot');
+    expect(() => findRoster(snapshot(3, 2), { current: FIRST, doubted: FIRST })).toThrow(
+      'keys changed before the snapshot',
+    );
     expect(findRoster(snapshot(3, 2), { current: FIRST, doubted: FIRST, generation: 1 })).toEqual(FIRST);
     expect(findRoster(snapshot(5, 3), { current: THIRD, doubted: SECOND })).toEqual(THIRD);
   });

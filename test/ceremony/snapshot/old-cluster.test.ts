@@ -41,6 +41,8 @@ describe('checkOldCluster', () => {
   });
 
   it('takes a host for stopped whose server answers without data', async () => {
-    expect(await check(snapshot(['vault-0.example:8201']), { settings: { proxy: {} } })).toMatchObject({ severity: 'ok' });
+    expect(await check(snapshot(['vault-0.example:8201']), { settings: { proxy: {} } })).toMatchObject({
+      severity: 'ok',
+    });
   });
 });

@@ -62,7 +62,9 @@ describe('decrypt', () => {
     // The wrapped session key; the content; the end, cut by one byte and by many.
     for (const bytes of [flipped(90), flipped(message.length - 3), message.slice(0, -1), message.slice(0, -15)])
       await expect(program.decrypt(bytes, { home: home.path })).rejects.toThrow(damaged);
-    await expect(program.decrypt(Buffer.from([...message, 0x0a]), { home: home.path })).rejects.toThrow(/extra data after it/);
+    await expect(program.decrypt(Buffer.from([...message, 0x0a]), { home: home.path })).rejects.toThrow(
+      /extra data after it/,
+    );
   });
 
   test('can be cancelled', async () => {

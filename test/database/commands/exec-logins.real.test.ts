@@ -115,7 +115,9 @@ describe(`db exec with roles and logins that were there before, on ${SERVER}`, (
       return ended.stderr.replaceAll(/\s+/g, ' ');
     };
     const [wide, narrow] = [await token({ policies: ['wide'] }), await token({ policies: ['app-child'] })];
-    expect(await says(['readonly', '--mount', 'nowhere'], wide)).toContain('no database secrets engine is mounted at nowhere');
+    expect(await says(['readonly', '--mount', 'nowhere'], wide)).toContain(
+      'no database secrets engine is mounted at nowhere',
+    );
     expect(await says(['readonly', '--mount', 'kv'], wide)).toContain('of type kv');
     expect(await says(['nobody'], wide)).toContain('no role nobody at database');
     expect(await says(['fixed'], wide)).toContain('is a static role');

@@ -164,7 +164,9 @@ describe.each(['postgresql', 'mariadb'] as const)('db setup for %s', (engine) =>
       for (const more of ['--yes', '--check']) {
         const ended = await run(['db', 'setup', 'second.yaml', more], root);
         expect(errorCode(ended), ended.stderr).toBe('preflight-failed');
-        expect(ended.stderr.replaceAll(/\s+/g, ' ')).toContain('already belongs to the role read of the mount database');
+        expect(ended.stderr.replaceAll(/\s+/g, ' ')).toContain(
+          'already belongs to the role read of the mount database',
+        );
       }
       expect((await setup('--check')).status).toBe(0);
       const { roles } = mine as { roles: { name: string }[] };

@@ -38,7 +38,9 @@ describe('leases', () => {
 
 const times = { defaultTtl: 900, maxTtl: 28_800 };
 const loginCodes = (...args: Parameters<typeof judgeLogins>): string[] =>
-  judgeLogins(...args).map(toFindingJson).map(({ level, about }) => `${level} ${about}`);
+  judgeLogins(...args)
+    .map(toFindingJson)
+    .map(({ level, about }) => `${level} ${about}`);
 const own = (seconds: number) => ({ name: undefined, seconds });
 
 it('tells which logins end before a job does', () => {

@@ -128,7 +128,9 @@ export function checkAvailability(run: ServiceRun, { startedAt, lifetimeMs, outa
       ({ at, text }) =>
         at >= usedSince &&
         at <= from + ANNOUNCEMENT_DELAY_MS &&
-        new RegExp(`the credential for ${CREDENTIAL_NAMES[kind]} (?:expires in|has expired|is no longer valid)`).test(text),
+        new RegExp(`the credential for ${CREDENTIAL_NAMES[kind]} (?:expires in|has expired|is no longer valid)`).test(
+          text,
+        ),
     );
   // A client that backs off cannot notice the end of an outage at once, so one more lifetime counts as part of it.
   const findOutage = (period: DeadPeriod): Outage | undefined =>

@@ -133,7 +133,9 @@ it.skipIf(process.getuid?.() !== 0)('tries library and plugin as the user of the
     return findings.map(({ level, about, text, mend = '' }) => `${level} ${about}: ${text}${mend}`).join('\n');
   };
   await chmod(hsm.folder, 0o700);
-  expect(await asNobody()).toMatch(/^fault token "one": for nobody: .* check that nobody can access the token's files/m);
+  expect(await asNobody()).toMatch(
+    /^fault token "one": for nobody: .* check that nobody can access the token's files/m,
+  );
   await promisify(execFile)('chown', ['-R', 'nobody', hsm.folder]);
   const found = await asNobody();
   await promisify(execFile)('chown', ['-R', 'root', hsm.folder]);

@@ -55,7 +55,9 @@ async function replace(hsm: SoftHsm, old: SoftToken): Promise<SoftToken> {
 
 /** What the running plugin says of its seal. */
 function stateOf(plugin: Installed): readonly string[] {
-  return examineRunning(plugin.path).map(toFindingJson).map(({ level, text }) => `${level} ${text.replace(/\d+/, 'N')}`);
+  return examineRunning(plugin.path)
+    .map(toFindingJson)
+    .map(({ level, text }) => `${level} ${text.replace(/\d+/, 'N')}`);
 }
 const HEALTHY = ['ok the running plugin (process N) has all tokens'];
 const WITHOUT_C = [

@@ -189,7 +189,12 @@ describe('a server whose seal is 2 of 3 tokens', () => {
   const says = (...lines: readonly string[]): Promise<unknown> =>
     waitUntil(`the plugin says: ${lines.join('; ')}`, () => {
       const found = examineRunning(plugin.path);
-      return found.map(toFindingJson).map(({ level, text }) => `${level} ${text.replace(/\d+/, 'N')}`).join() === lines.join();
+      return (
+        found
+          .map(toFindingJson)
+          .map(({ level, text }) => `${level} ${text.replace(/\d+/, 'N')}`)
+          .join() === lines.join()
+      );
     });
   const DEGRADED =
     "warning the running plugin (process N) is degraded: the server's stored keys were encrypted without hsm-c/seal";

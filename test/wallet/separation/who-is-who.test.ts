@@ -163,7 +163,10 @@ describe('one job by roles with other claims', () => {
       },
       { mount: 'jwt', role: 'node' },
     );
-    expect([who, doubts]).toEqual([[], ["the export of us does not record which JWT issuers the nodes' auth methods trust"]]);
+    expect([who, doubts]).toEqual([
+      [],
+      ["the export of us does not record which JWT issuers the nodes' auth methods trust"],
+    ]);
   });
 
   it('is a node that gets at the share of another, where both clusters trust one issuer', () => {

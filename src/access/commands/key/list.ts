@@ -20,7 +20,9 @@ const DAYS = 14;
 
 /** `quorate access key list`: who has which key; 5 when one is about to expire. */
 export const command = defineCommand({
-  arguments: [{ name: 'ROLE', optional: true, variadic: true, description: 'list only the keys of these roles (default: all)' }],
+  arguments: [
+    { name: 'ROLE', optional: true, variadic: true, description: 'list only the keys of these roles (default: all)' },
+  ],
   options: {
     'days': { value: 'N', description: `exit 5 if a key expires within N days (default: ${DAYS})` },
     'audit-log': {

@@ -126,7 +126,8 @@ export async function untilItWorks({ output, signal }: Context, keys: RoleKeys, 
 /** What somebody who tries again has to know of the key that they get. */
 export function tellOnce({ output }: Context, { again, afterEnded, replaced }: OnceKey): void {
   if (again) output.say('Returning the key already issued for this idempotency key.');
-  if (replaced) output.warn('this key has been rotated and is due for revocation after the overlap period. Use the newer key');
+  if (replaced)
+    output.warn('this key has been rotated and is due for revocation after the overlap period. Use the newer key');
   if (afterEnded) {
     output.warn('the previous key for this idempotency key was revoked or has expired; issued a new key');
   }

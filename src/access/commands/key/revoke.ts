@@ -63,9 +63,13 @@ export const command = defineCommand({
     if (failures.length > 0) throw failures[0];
     // Whoever revokes a leaked key must not take a wrong name for a success.
     if (revoked.length < accessors.length) {
-      throw new QuorateError('lease-unknown', `${accessors.length - revoked.length} of the given keys not found in role ${role}`, {
-        hint: 'They may be expired or revoked, or belong to another role. Check with quorate access key list.',
-      });
+      throw new QuorateError(
+        'lease-unknown',
+        `${accessors.length - revoked.length} of the given keys not found in role ${role}`,
+        {
+          hint: 'They may be expired or revoked, or belong to another role. Check with quorate access key list.',
+        },
+      );
     }
     return undefined;
   },

@@ -116,9 +116,13 @@ function currentKey(keys: readonly AccessKey[], holder: string, role: string): A
     });
   }
   if (others.length > 0) {
-    throw new QuorateError('usage', `cannot choose a key to rotate: the holder has ${others.length + 1} keys for role ${role}`, {
-      hint: 'Revoke the unused keys, or issue a new key and revoke the old one manually.',
-    });
+    throw new QuorateError(
+      'usage',
+      `cannot choose a key to rotate: the holder has ${others.length + 1} keys for role ${role}`,
+      {
+        hint: 'Revoke the unused keys, or issue a new key and revoke the old one manually.',
+      },
+    );
   }
   return key;
 }

@@ -41,9 +41,7 @@ export function outcomeLines(outcome: Outcome, seal: SealStatus, paint: Paint): 
     differing === 0
       ? paint.good('Nothing to change: quorate.yaml and the cluster are set up for ceremonies.')
       : applied
-        ? paint.good(
-            `Applied and verified ${counted(differing, 'change', 'changes')}.`,
-          )
+        ? paint.good(`Applied and verified ${counted(differing, 'change', 'changes')}.`)
         : paint.bad(`${counted(differing, 'item is', 'items are')} missing or different. Nothing was changed.`);
   const holders = `${seal.threshold} of ${seal.shares} ${seal.type === 'shamir' ? 'unseal key shares unseal it' : 'recovery key shares authorise key operations'}`;
   const drill = next.at(-1) ?? DRILL;
@@ -59,7 +57,11 @@ export function outcomeLines(outcome: Outcome, seal: SealStatus, paint: Paint): 
   ];
 }
 
-function leftLines({ code, message: finding, fix: mend, needsEnrollment }: Finding, { stanza, next }: Pick<Outcome, 'stanza' | 'next'>, seal: SealStatus): string[] {
+function leftLines(
+  { code, message: finding, fix: mend, needsEnrollment }: Finding,
+  { stanza, next }: Pick<Outcome, 'stanza' | 'next'>,
+  seal: SealStatus,
+): string[] {
   const head = hangingLines(`  ${code.padEnd(10)}`, `${finding}.`);
   const indent = ' '.repeat(12);
   if (code === 'audit' && stanza.length > 0) {
@@ -73,7 +75,11 @@ function leftLines({ code, message: finding, fix: mend, needsEnrollment }: Findi
     const share = seal.type === 'shamir' ? 'share' : 'recovery share';
     return [
       ...head,
-      ...wrapLines(`Each custodian runs this once on their own machine, and enters their ${share} at a hidden prompt:`, 80, indent),
+      ...wrapLines(
+        `Each custodian runs this once on their own machine, and enters their ${share} at a hidden prompt:`,
+        80,
+        indent,
+      ),
       ...commandLines(custodian, indent),
       ...wrapLines('Then merge the claim files that they send you:', 80, indent),
       ...commandLines(administrator, indent),

@@ -61,9 +61,13 @@ export async function requireRights(
     .split('\n'))
     output.say(line);
   output.say();
-  throw new QuorateError('denied', 'your token is not allowed to set up the cluster for ceremonies; nothing was changed', {
-    hint: `Save the policy above to a file, and create it with: ${serverCli()} policy write quorate-adopt FILE.`,
-  });
+  throw new QuorateError(
+    'denied',
+    'your token is not allowed to set up the cluster for ceremonies; nothing was changed',
+    {
+      hint: `Save the policy above to a file, and create it with: ${serverCli()} policy write quorate-adopt FILE.`,
+    },
+  );
 }
 
 /**
@@ -96,9 +100,13 @@ async function leader({ peers }: ConnectedCluster, signal: AbortSignal): Promise
   const active = surveys.filter(({ state }) => state === 'active');
   const [only] = active;
   if (only !== undefined && active.length === 1) return only.peer;
-  throw new QuorateError('not-ready', active.length === 0 ? 'the cluster has no active node' : 'several peers report that they are the active node', {
-    hint: 'Check that no address is a load balancer. If a leader election is in progress, run the command again.',
-  });
+  throw new QuorateError(
+    'not-ready',
+    active.length === 0 ? 'the cluster has no active node' : 'several peers report that they are the active node',
+    {
+      hint: 'Check that no address is a load balancer. If a leader election is in progress, run the command again.',
+    },
+  );
 }
 
 /** HashiCorp Vault takes audit devices by its API, so that one can be made here. */
@@ -115,12 +123,11 @@ async function askAuditFile(
     );
     return undefined;
   }
-  context.output.say(
-    'The cluster has no audit device. A server that cannot write the log file cannot become active.',
-  );
+  context.output.say('The cluster has no audit device. A server that cannot write the log file cannot become active.');
   const file = await context.prompts.text('Path of the audit log on the servers (- for none)', {
     initial: AUDIT_FILES.vault,
-    check: (text) => text === '-' || text === 'stdout' || text.startsWith('/') || 'Enter an absolute path, stdout, or -',
+    check: (text) =>
+      text === '-' || text === 'stdout' || text.startsWith('/') || 'Enter an absolute path, stdout, or -',
   });
   return file === '-' ? undefined : file;
 }

@@ -84,7 +84,7 @@ export async function checkPods(
   }
   const { nodes } = await readNodes(session, signal);
   if (nodes.length === 0 && (await session.peer.leader({ signal })).haEnabled) {
-    output.warn("cannot check that every cluster member is one of the pods: this token may not list the members");
+    output.warn('cannot check that every cluster member is one of the pods: this token may not list the members');
   }
   if (nodes.length <= pods.length) return;
   const isPod = (host: string): boolean => pods.some(({ name }) => name === host.split('.')[0]);

@@ -52,7 +52,12 @@ export async function findPeers(
   };
   const ask = async (place: Place): Promise<Answer & { readonly place: Place }> => {
     if (secure && place.address.startsWith('http://')) {
-      return { usable: false, wrongName: false, why: 'the address is not HTTPS, so the token would be sent in plaintext', place };
+      return {
+        usable: false,
+        wrongName: false,
+        why: 'the address is not HTTPS, so the token would be sent in plaintext',
+        place,
+      };
     }
     const answer = await askAt(place);
     if (answer.usable || !answer.wrongName) return { ...answer, place };

@@ -74,7 +74,7 @@ function assertOnlyPods(
 ): void {
   if (values.address !== undefined || values.pin !== undefined) {
     throw new QuorateError('usage', '--address and --pin do not apply to a cluster in Kubernetes', {
-      hint: "Remove these options: kubectl finds the pods, and --ca gives their CA certificate.",
+      hint: 'Remove these options: kubectl finds the pods, and --ca gives their CA certificate.',
     });
   }
   if (values.ca !== undefined && pods['accept-plaintext'] === true) {
@@ -101,7 +101,9 @@ async function askAddress(context: Context, given: ClusterChoice): Promise<Clust
       hint: 'Set VAULT_ADDR or BAO_ADDR, or give --address https://vault-1.example:8200, or --kube-namespace NAME.',
     });
   }
-  const address = await context.prompts.text('Address of a server in the cluster, such as https://vault-1.example:8200');
+  const address = await context.prompts.text(
+    'Address of a server in the cluster, such as https://vault-1.example:8200',
+  );
   const described = address === '' ? undefined : (await context.unwritten()).servers({ ...given, address });
   if (described === undefined) throw new QuorateError('cancelled', 'no address was given; nothing was changed');
   return described;

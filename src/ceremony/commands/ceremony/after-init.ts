@@ -41,7 +41,9 @@ export async function afterInit(
   if (free) await copyFile(made, place, constants.COPYFILE_EXCL);
   else if (place !== undefined && !(await knowsShares(place, made))) {
     const [kept, fresh] = [shownPath(context.cwd, place), shownPath(context.cwd, made)];
-    context.output.warn(`${kept} was not replaced. It lists different shares and rejects the new ones: replace it with ${fresh}`);
+    context.output.warn(
+      `${kept} was not replaced. It lists different shares and rejects the new ones: replace it with ${fresh}`,
+    );
   }
 
   const login = (script as InitScript)['ceremony-login'];

@@ -91,10 +91,7 @@ function findingLines(findings: readonly Finding[], paint: Paint): string[] {
     '',
     'Preflight checks',
     ...findings.flatMap(({ severity, code, message, fix }) => [
-      ...hangingLines(
-        `  ${marks[severity]}  `,
-        `${message}${severity === 'error' ? ` (${code})` : ''}`,
-      ),
+      ...hangingLines(`  ${marks[severity]}  `, `${message}${severity === 'error' ? ` (${code})` : ''}`),
       ...(severity !== 'error' || fix === undefined ? [] : wrapLines(fix, 80, '        ')),
     ]),
   ];

@@ -73,7 +73,10 @@ export function closingLines(
 
 /** Whoever leaves their share in the folder has none on the day it is needed. */
 function issuedLine(place: string, { folder, state }: IssuedSet): string {
-  const what = state === 'void' ? 'discarded: these shares are not valid' : 'each custodian must keep their file, unless ceremony join stored it';
+  const what =
+    state === 'void'
+      ? 'discarded: these shares are not valid'
+      : 'each custodian must keep their file, unless ceremony join stored it';
   return `  shares  ${place}/${folder}/\n          (${what})`;
 }
 

@@ -134,9 +134,13 @@ function minutes(text: string): number {
 function refuseWithoutPeople({ prompts }: Context, { loaded, resume }: ConductOptions): void {
   const [act] = loaded.script.people;
   if (prompts.interactive || act === undefined || resume !== undefined) return;
-  throw new QuorateError('terminal-needed', `the script has a manual step before the step ${act.before}, which needs a terminal`, {
-    hint: 'Nothing was sent. Run it at a terminal, or remove the "people" entry from the script.',
-  });
+  throw new QuorateError(
+    'terminal-needed',
+    `the script has a manual step before the step ${act.before}, which needs a terminal`,
+    {
+      hint: 'Nothing was sent. Run it at a terminal, or remove the "people" entry from the script.',
+    },
+  );
 }
 
 async function openExchange(

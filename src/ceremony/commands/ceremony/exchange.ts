@@ -78,10 +78,7 @@ export class Exchange implements RemoteCustodians {
     row('words', invitationWords(invitation).join(' '), (line) => output.paint.strong(line));
     if (isFirst) {
       row('', 'each custodian must see the same words; compare them by telephone');
-      row(
-        'receipts',
-        `if one does not arrive automatically, put it in ${folder} or paste it here (hidden)`,
-      );
+      row('receipts', `if one does not arrive automatically, put it in ${folder} or paste it here (hidden)`);
       row('', 'type "stop" if no more receipts will arrive');
     }
     output.say();

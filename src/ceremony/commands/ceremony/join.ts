@@ -17,8 +17,7 @@ export const command = defineCommand({
     'as': { value: 'NAME', description: 'your name in the roster (default: the name listed for your key)' },
     'key': {
       value: 'FILE',
-      description:
-        'the SSH key that signs your receipts, private or in ssh-agent (default: your custodian key)',
+      description: 'the SSH key that signs your receipts, private or in ssh-agent (default: your custodian key)',
     },
     'share-file': { value: 'FILE', description: 'your share in a 0600 file or as a PGP message, if it is not stored' },
     'ticket': { value: 'FILE', description: 'a ticket from custodian ticket, if the invitation has none for you' },

@@ -15,7 +15,10 @@ export const command = defineCommand({
     ...loginOption,
     'longest-wait': acceptOptions['longest-wait'],
     ...remoteOption,
-    'script-folder': { value: 'DIR', description: "the folder with the files that the script refers to, if it has moved" },
+    'script-folder': {
+      value: 'DIR',
+      description: 'the folder with the files that the script refers to, if it has moved',
+    },
   },
   examples: [
     {

@@ -50,7 +50,9 @@ export async function revokeEnclosedTickets(
     const left = await revokeAtAnyPeer(setting, accessors);
     if (left.length > 0) {
       const hours = TICKET_TTL_SECONDS / 3600;
-      output.warn(`these tickets may stay valid until they expire, within ${hours} hours. Accessors: ${left.join(' ')}`);
+      output.warn(
+        `these tickets may stay valid until they expire, within ${hours} hours. Accessors: ${left.join(' ')}`,
+      );
     } else if (accessors.length > 0) output.say("The custodians' tickets are revoked.");
   } catch (error) {
     assertFault(error);

@@ -76,7 +76,7 @@ export const command = defineCommand({
   options: {
     'allowed-signers': {
       value: 'FILE',
-      description: 'your trusted SSH keys, in ssh-keygen\'s allowed signers format; without it nothing is verified',
+      description: "your trusted SSH keys, in ssh-keygen's allowed signers format; without it nothing is verified",
     },
     'revoked-keys': {
       value: 'FILE',
@@ -121,7 +121,9 @@ export const command = defineCommand({
     }
     const logs = [...(values.audit ?? []), ...more];
     if (values.audit === undefined && logs.length > 0) {
-      throw new QuorateError('usage', 'only one record can be verified at a time', { hint: 'To pass audit logs, put them after --audit.' });
+      throw new QuorateError('usage', 'only one record can be verified at a time', {
+        hint: 'To pass audit logs, put them after --audit.',
+      });
     }
     const [{ ROLES }, { locateRecord }, { verifyFolder }, { sshKeygen }] = await Promise.all([
       import('../../record/participants.ts'),

@@ -45,7 +45,8 @@ async function createOpener(context: Context, values: Values): Promise<Opener> {
   if (values.key === undefined) {
     return { kind: 'keys', keys: await openCustodianKeys(context, { ...values, quietsTerminal: false }) };
   }
-  if (values['gnupg-home'] !== undefined) throw new QuorateError('usage', '--key and --gnupg-home cannot be used together');
+  if (values['gnupg-home'] !== undefined)
+    throw new QuorateError('usage', '--key and --gnupg-home cannot be used together');
   return {
     kind: 'file',
     openpgp: await context.openpgp(),

@@ -54,7 +54,10 @@ export const command = defineCommand({
   ],
   options,
   examples: [
-    { command: 'quorate custodian decrypt | quorate unseal --share-fd 0', text: 'pipes your live share into an unseal' },
+    {
+      command: 'quorate custodian decrypt | quorate unseal --share-fd 0',
+      text: 'pipes your live share into an unseal',
+    },
     {
       command: 'quorate custodian decrypt alice.pgp --proof --cluster prod-eu --generation 2',
       text: 'prints the proof for the administrator, and stores the file',
@@ -92,9 +95,13 @@ function assertOptionsFit(values: Values, file: string | undefined): void {
     throw new QuorateError('usage', '--output cannot be used with --proof, which prints to standard output');
   if (file === undefined) return;
   if (values.id !== undefined || (!wantsProof && (values.cluster ?? values.generation) !== undefined)) {
-    throw new QuorateError('usage', '--cluster, --generation and --id select a stored share, and cannot be used with FILE', {
-      hint: 'Remove FILE, or these options.',
-    });
+    throw new QuorateError(
+      'usage',
+      '--cluster, --generation and --id select a stored share, and cannot be used with FILE',
+      {
+        hint: 'Remove FILE, or these options.',
+      },
+    );
   }
   parseGeneration(values.generation);
   if (values.cluster !== undefined && !CLUSTER_NAME.test(values.cluster))

@@ -21,7 +21,12 @@ export const command = defineCommand({
     'yes': { description: 'skip the confirmation; only for an old or void share' },
     'even-if-live': { description: 'with --yes: delete the share even if it is, or may be, live' },
   },
-  examples: [{ command: 'quorate custodian delete-share 3f9a1c0b7d2e', text: 'explains the consequences, and asks for confirmation' }],
+  examples: [
+    {
+      command: 'quorate custodian delete-share 3f9a1c0b7d2e',
+      text: 'explains the consequences, and asks for confirmation',
+    },
+  ],
   async run(context, values, [id = '']) {
     const { output, prompts } = context;
     const share = chooseShare(await loadInventory(context), { id });

@@ -17,7 +17,7 @@ const options = {
   'cluster': { value: 'NAME', description: "the cluster's name in quorate.yaml" },
   'cluster-id': {
     value: 'ID',
-    description: "the cluster ID, shown by `quorate status --format json` when unsealed",
+    description: 'the cluster ID, shown by `quorate status --format json` when unsealed',
   },
   'holder': { value: 'NAME', description: "your name (default: your custodian key's)" },
   'share-file': { value: 'FILE', description: 'read the share from a file that only you can read (default: prompt)' },

@@ -99,7 +99,9 @@ export const command = defineCommand({
 
 async function readName({ prompts }: Context, given: string | undefined): Promise<string> {
   const check = (text: string): true | string => v.safeParse(personName, text.trim()).issues?.[0].message ?? true;
-  const name = given ?? (await prompts.text('Your name, as it will appear in ceremony scripts', { instead: '--name NAME', check }));
+  const name =
+    given ??
+    (await prompts.text('Your name, as it will appear in ceremony scripts', { instead: '--name NAME', check }));
   const problem = check(name);
   if (problem === true) return v.parse(personName, name.trim());
   throw new QuorateError('usage', `invalid --name: ${problem}`, { hint: 'Example: --name "Alice Example"' });

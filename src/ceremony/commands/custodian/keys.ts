@@ -87,9 +87,13 @@ export async function openCustodianKeys(context: Context, options: KeyOptions = 
       const gpgOptions = { home: options['gnupg-home'], signal: context.signal };
       return lendTerminal(context, options, () => gpg.decrypt(message, gpgOptions)).catch((error: unknown) => {
         if (identity === undefined || !isQuorateError(error, 'program-missing')) throw error;
-        throw new QuorateError('share-undecryptable', `the OpenPGP message is not encrypted to ${identity.name}'s custodian key`, {
-          hint: 'Use the file that was issued to you. For a share that is encrypted to a gpg key or card, install GnuPG.',
-        });
+        throw new QuorateError(
+          'share-undecryptable',
+          `the OpenPGP message is not encrypted to ${identity.name}'s custodian key`,
+          {
+            hint: 'Use the file that was issued to you. For a share that is encrypted to a gpg key or card, install GnuPG.',
+          },
+        );
       });
     },
     sign: async (namespace, bytes) => (await unlockOnce()).sign(namespace, bytes),

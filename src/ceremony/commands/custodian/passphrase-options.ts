@@ -18,7 +18,8 @@ export const hasPassphraseOption = (values: PassphraseValues): boolean =>
 export async function readPassphraseOption(cwd: string, values: PassphraseValues): Promise<Secret | undefined> {
   const { 'passphrase-file': file, 'passphrase-fd': descriptor } = values;
   if (descriptor === undefined) return file === undefined ? undefined : readSecretFile(resolve(cwd, file));
-  if (file !== undefined) throw new QuorateError('usage', '--passphrase-file and --passphrase-fd cannot be used together');
+  if (file !== undefined)
+    throw new QuorateError('usage', '--passphrase-file and --passphrase-fd cannot be used together');
   if (!/^\d{1,4}$/.test(descriptor))
     throw new QuorateError('usage', '--passphrase-fd takes the number of an open descriptor');
   return readSecretDescriptor(Number(descriptor));

@@ -21,7 +21,11 @@ const WRAPPED_MINUTES = 60;
 
 const options = {
   holder: { value: 'NAME', description: "the custodian's name in the roster" },
-  cidr: { value: 'NETWORK', repeat: true, description: 'the network from which the ticket may be used, such as 203.0.113.7/32' },
+  cidr: {
+    value: 'NETWORK',
+    repeat: true,
+    description: 'the network from which the ticket may be used, such as 203.0.113.7/32',
+  },
   output: { value: 'FILE', description: 'the new ticket file; send it only to that custodian' },
   minutes: { value: 'N', description: `the ticket's lifetime (default: ${MINUTES})` },
   remote: {
@@ -56,7 +60,10 @@ export const command = defineCommand({
     const operations = ['rotate-root-key', 'generate-root'] as const;
     const open = await Promise.all(operations.map((one) => isOpenToAnybody(peer, one, context.signal)));
     if (open.every(Boolean)) {
-      throw new QuorateError('server-unsupported', 'tickets are not needed: this server accepts shares without a token');
+      throw new QuorateError(
+        'server-unsupported',
+        'tickets are not needed: this server accepts shares without a token',
+      );
     }
     const issue = values.bind !== true && values.end !== true ? wanted(values) : undefined;
     const home = cluster.config?.namespace ?? '';

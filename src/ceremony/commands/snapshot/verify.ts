@@ -13,9 +13,17 @@ const { remote: _, ...roomOptions } = wholeClusterOptions;
 
 const openOptions = {
   ...generationOptions,
-  'server': { value: 'SERVER', choices: ['openbao', 'vault'], description: 'the temporary server (default: the one that wrote the snapshot)' },
+  'server': {
+    value: 'SERVER',
+    choices: ['openbao', 'vault'],
+    description: 'the temporary server (default: the one that wrote the snapshot)',
+  },
   'seal-config': { value: 'FILE', description: 'for auto-unseal: a file with the seal stanza, and nothing else' },
-  'seal-env': { value: 'NAME', repeat: true, description: 'pass this environment variable to the seal, such as VAULT_TOKEN' },
+  'seal-env': {
+    value: 'NAME',
+    repeat: true,
+    description: 'pass this environment variable to the seal, such as VAULT_TOKEN',
+  },
   ...roomOptions,
 } as const;
 
@@ -81,7 +89,9 @@ async function checkFile({ output, cwd }: Context, path: string): Promise<undefi
       ['shares', `${describeQuorum(quorum)}, generation ${generation ?? 'unknown'}`],
     ]),
     '',
-    ...wrapLines('Not checked: whether the shares unseal the snapshot and its data decrypts. Add --open to check both.'),
+    ...wrapLines(
+      'Not checked: whether the shares unseal the snapshot and its data decrypts. Add --open to check both.',
+    ),
   ]);
   return undefined;
 }

@@ -40,7 +40,10 @@ export function writesStep(script: InitScript, root: RootAccess, known: KnownPas
 export function auditStep(script: InitScript, root: RootAccess): Step {
   return {
     id: 'audit',
-    title: script.audit === 'required' ? 'verify that an audit device works' : 'check audit devices (not required by this script)',
+    title:
+      script.audit === 'required'
+        ? 'verify that an audit device works'
+        : 'check audit devices (not required by this script)',
     who: 'administrator',
     done: (run) => root.finished(run),
     async run(run) {
@@ -53,9 +56,7 @@ export function auditStep(script: InitScript, root: RootAccess): Step {
         code: 'audit',
         ok,
         finding:
-          missing === 'no audit device'
-            ? fault
-            : `working audit devices: ${Object.keys(hashes).join(', ') || 'none'}`,
+          missing === 'no audit device' ? fault : `working audit devices: ${Object.keys(hashes).join(', ') || 'none'}`,
       });
       if (ok) return;
       throw new QuorateError('preflight-failed', fault, {
@@ -112,7 +113,10 @@ export function revokeStep(script: InitScript, root: RootAccess, known: KnownPas
 
 async function revoke(run: Run, root: RootAccess): Promise<void> {
   if (!wayBackProved(run.events)) {
-    throw new QuorateError('no-way-back', 'the root token was not revoked, because access without it has not been verified');
+    throw new QuorateError(
+      'no-way-back',
+      'the root token was not revoked, because access without it has not been verified',
+    );
   }
   if (await root.gone(run)) {
     await run.record({

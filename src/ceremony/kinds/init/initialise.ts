@@ -106,9 +106,13 @@ async function issueFiles(
   reply: { shares: readonly string[]; rootToken: string },
 ): Promise<void> {
   if (reply.shares.length !== script.shares) {
-    throw new QuorateError('server-response', `requested ${script.shares} shares, but the server returned ${reply.shares.length}`, {
-      hint: `Nothing was unsealed yet. The response is in ${REPLY_FILE}. ${wipe(run.cluster.namespace)}`,
-    });
+    throw new QuorateError(
+      'server-response',
+      `requested ${script.shares} shares, but the server returned ${reply.shares.length}`,
+      {
+        hint: `Nothing was unsealed yet. The response is in ${REPLY_FILE}. ${wipe(run.cluster.namespace)}`,
+      },
+    );
   }
   const plain = script['insecure-plain-shares'];
   const files = [

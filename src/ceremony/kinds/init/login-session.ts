@@ -83,7 +83,10 @@ async function loginOnce(run: Run, login: CeremonyLogin, known: KnownPassword): 
     try {
       await run.record({ event: 'login', method: login.method, mount: login.mount, policies: [...policies], root });
       if (root)
-        throw new QuorateError('no-way-back', 'the ceremony credentials have the root policy; they must have dedicated policies instead');
+        throw new QuorateError(
+          'no-way-back',
+          'the ceremony credentials have the root policy; they must have dedicated policies instead',
+        );
       return session;
     } catch (error) {
       await session.request(...apiCall('tokenRevokeSelf'), {}).catch(() => undefined);

@@ -71,11 +71,15 @@ export class RootAccess {
   async finished(run: Run): Promise<boolean> {
     if (!(await this.gone(run))) return false;
     if (wayBackProved(run.events)) return true;
-    throw new QuorateError('no-way-back', 'the root token is no longer valid, and access without it has not been verified', {
-      hint:
-        'It was revoked outside this ceremony. The cluster holds no data yet: stop all peers, wipe their storage, start them and ' +
-        'run the ceremony again in a new folder.',
-    });
+    throw new QuorateError(
+      'no-way-back',
+      'the root token is no longer valid, and access without it has not been verified',
+      {
+        hint:
+          'It was revoked outside this ceremony. The cluster holds no data yet: stop all peers, wipe their storage, start them and ' +
+          'run the ceremony again in a new folder.',
+      },
+    );
   }
 
   /** Forgets the token here, after it was revoked. */

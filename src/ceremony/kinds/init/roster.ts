@@ -44,7 +44,8 @@ export function rosterStep(script: InitScript): Step {
     async run(run) {
       const [peer] = run.cluster.peers;
       const seal = await peer?.sealStatus({ signal: run.signal });
-      if (seal?.sealed !== false) throw new QuorateError('sealed', 'cannot read the cluster id: the first peer is sealed');
+      if (seal?.sealed !== false)
+        throw new QuorateError('sealed', 'cannot read the cluster id: the first peer is sealed');
       await keepRoster(run, rosterOfProofs(script, run, seal.recoverySeal, seal.clusterId));
     },
   };

@@ -135,7 +135,8 @@ async function openSealed(
     await waitUntilOpen(run, peer, script.to);
     return;
   }
-  if (run.remote !== undefined) throw new QuorateError('usage', NOT_REMOTE, { hint: 'Resume the ceremony without --remote.' });
+  if (run.remote !== undefined)
+    throw new QuorateError('usage', NOT_REMOTE, { hint: 'Resume the ceremony without --remote.' });
   const name = `the ${sharesOf(seal.migration ? script.from : script.to)} shares`;
   const left = await unsealPeers(run, [{ peer, seal }], {
     set: presentShares(run, name),

@@ -29,7 +29,8 @@ function transitSettings({ stanza = '' }: MigrateSealScript): ReadonlyMap<string
 /** The reasons why `try-seal` cannot be used with this script, whose stanza is valid HCL. */
 export function trySealFaults(script: MigrateSealScript): readonly string[] {
   if (script['try-seal'] === undefined) return [];
-  if (script.to !== TRANSIT) return ['try-seal: only a transit seal can be tested from this machine; remove this setting'];
+  if (script.to !== TRANSIT)
+    return ['try-seal: only a transit seal can be tested from this machine; remove this setting'];
   const settings = transitSettings(script);
   const missing = REQUIRED_SETTINGS.filter((key) => !settings.has(key));
   return missing.length === 0 ? [] : [`try-seal: the stanza must set ${missing.join(', ')}`];

@@ -39,7 +39,10 @@ function notes(peer: string, { taken, opensItself, purpose, issued }: FailedRota
 /** The snapshot was taken while the rotation held the lock. */
 async function freeLock(run: Run, session: Session, ceremony: string): Promise<void> {
   if (!(await releaseLock(session, { ceremony }))) return;
-  await run.record({ event: 'note', text: `released the ceremony lock of ${ceremony}, which was restored with the snapshot` });
+  await run.record({
+    event: 'note',
+    text: `released the ceremony lock of ${ceremony}, which was restored with the snapshot`,
+  });
 }
 
 /** A snapshot taken during a rotation brings its encrypted copy of the new shares back. */

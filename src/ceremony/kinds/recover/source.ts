@@ -55,8 +55,7 @@ export function recoveryPlan(script: RecoverScript): RestorePlan {
 export function checkStep(script: RecoverScript): Step {
   return {
     id: 'check',
-    title:
-      "verify the snapshot's hash against the rotation's record and, for a Shamir seal, the old roster",
+    title: "verify the snapshot's hash against the rotation's record and, for a Shamir seal, the old roster",
     who: 'administrator',
     done: isRestored,
     async run(run) {
@@ -142,12 +141,18 @@ async function oldRoster(
     });
   }
   if (roster.cluster !== run.cluster.name) {
-    throw new QuorateError('roster-invalid', `the roster is for the cluster ${roster.cluster}, not ${run.cluster.name}`, {
-      hint,
-    });
+    throw new QuorateError(
+      'roster-invalid',
+      `the roster is for the cluster ${roster.cluster}, not ${run.cluster.name}`,
+      {
+        hint,
+      },
+    );
   }
   if (roster.seal === 'recovery') {
-    throw new QuorateError('roster-invalid', 'the roster lists recovery key shares, which cannot unseal the cluster', { hint });
+    throw new QuorateError('roster-invalid', 'the roster lists recovery key shares, which cannot unseal the cluster', {
+      hint,
+    });
   }
   // A rotation without a roster (an accepted exception) counts from 1: then nothing tells which is the one before.
   if (rotation.issued !== undefined && rotation.issued > 1 && roster.generation !== rotation.issued - 1) {

@@ -87,7 +87,8 @@ async function collectRemotely(run: Run, remote: RemoteCustodians, source: Sourc
     set: { name: WANTED },
     signers: custodians.map(({ name, ssh }) => ({ holder: name, ssh })),
     admit: async ({ custodian, piece }) => {
-      if (piece === undefined) throw new QuorateError('receipt-invalid', `the receipt from ${custodian} contains no backup piece`);
+      if (piece === undefined)
+        throw new QuorateError('receipt-invalid', `the receipt from ${custodian} contains no backup piece`);
       await accept(run, source, pieces, await open(piece), custodian);
     },
     look: () => Promise.resolve({ counted: pieces.size, needed: threshold, over: pieces.size >= threshold, peers: [] }),
@@ -105,7 +106,8 @@ async function accept(
   try {
     const { custodian, x } = identifyPiece(source.signed.manifest, piece, who);
     const { name, pgp, ssh } = custodian;
-    if (pieces.has(name)) throw new QuorateError('share-duplicate', `the backup piece of ${name} was already submitted`);
+    if (pieces.has(name))
+      throw new QuorateError('share-duplicate', `the backup piece of ${name} was already submitted`);
     for (const event of missingParticipants(
       [{ event: 'participant', role: 'custodian', name, pgp, ssh }],
       run.events,

@@ -170,13 +170,9 @@ async function send(run: Run, plan: RestorePlan): Promise<void> {
   await withLogin(run, peer, async (session) => {
     const lockTime = await readLockTime(session);
     if (lockTime === undefined || !(await holdsLock(run, session))) {
-      throw new QuorateError(
-        'server-unsupported',
-        'an in-place restore cannot be verified without the ceremony lock',
-        {
-          hint: 'Nothing was changed. Enable a KV version 2 secrets engine at quorate/, and resume the ceremony.',
-        },
-      );
+      throw new QuorateError('server-unsupported', 'an in-place restore cannot be verified without the ceremony lock', {
+        hint: 'Nothing was changed. Enable a KV version 2 secrets engine at quorate/, and resume the ceremony.',
+      });
     }
     await recordSending(run, undefined, lockTime);
     const started = Date.now();

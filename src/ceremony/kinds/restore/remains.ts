@@ -60,7 +60,9 @@ async function recordTokens(run: Run, tokens: Awaited<ReturnType<typeof rootToke
     code: REMAINS,
     ok: count === 0,
     finding,
-    ...(count === 0 ? {} : { mend: 'LIST auth/token/accessors, and revoke any unexpected root token by its accessor.' }),
+    ...(count === 0
+      ? {}
+      : { mend: 'LIST auth/token/accessors, and revoke any unexpected root token by its accessor.' }),
     facts: {
       count: count ?? null,
       ...Object.fromEntries(

@@ -85,7 +85,9 @@ async function hasOldSeal(run: Run, plan: RestorePlan, quorum: Quorum): Promise<
     if (seal?.sealed === true && seal.initialised && seal.shares === size && seal.threshold === size) return false;
     why = await whyNotOldSeal(run, peer, quorum);
   }
-  throw new QuorateError('not-ready', why ?? "the peer's seal does not match the snapshot", { hint: 'Restart the peer with the restored data, then resume the ceremony.' });
+  throw new QuorateError('not-ready', why ?? "the peer's seal does not match the snapshot", {
+    hint: 'Restart the peer with the restored data, then resume the ceremony.',
+  });
 }
 
 /** What it says of its seal as soon as it is there again. */
@@ -132,7 +134,7 @@ export function unsealStep(plan: RestorePlan): Step {
 export function identityStep(plan: RestorePlan): Step {
   return {
     id: 'identity',
-    title: "verify that the peer reports the original cluster id",
+    title: 'verify that the peer reports the original cluster id',
     who: 'administrator',
     // Asked anew in each session: it costs one look.
     done: () => false,

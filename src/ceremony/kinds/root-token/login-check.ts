@@ -32,7 +32,11 @@ export async function checkWithoutLogin(
   const session = await findUnauthenticatedSession(run, active);
   if (session === undefined) {
     const allow = `${await adviseOnAllowing(active)} Then run this command again.`;
-    const closed = failed('login', 'no peer allows unauthenticated root token generation', `If you cannot log in at all: ${allow}`);
+    const closed = failed(
+      'login',
+      'no peer allows unauthenticated root token generation',
+      `If you cannot log in at all: ${allow}`,
+    );
     return isLoggedIn ? undefined : [failed('login', error.message, fixLogin), closed];
   }
   if (run.remote !== undefined && !(await isOpenToAnybody(active, 'generate-root', run.signal))) {

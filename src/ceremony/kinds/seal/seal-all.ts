@@ -57,7 +57,10 @@ export async function sealAll(run: Run, sessions: ReadonlyMap<Peer, Session>): P
       return;
     }
     if (left.length < openBefore) [openBefore, sealedOneAt] = [left.length, Date.now()];
-    const reasons = left.map(({ peer }) => ({ peer: peer.name, why: why.get(peer.name) ?? 'accepted the seal request, but is still unsealed' }));
+    const reasons = left.map(({ peer }) => ({
+      peer: peer.name,
+      why: why.get(peer.name) ?? 'accepted the seal request, but is still unsealed',
+    }));
     const isVault = left.every(({ seal }) => seal?.flavour === 'vault');
     const isLate = Date.now() - sealedOneAt > (isVault ? ELECTION_MS : RETRY_MS);
     if (

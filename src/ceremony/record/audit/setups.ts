@@ -9,7 +9,12 @@ import type { AuditEntry } from '../../../vault/audit/entry.ts';
 import type { Session } from '../../../vault/peer.ts';
 import { readLookup } from '../../../vault/responses.ts';
 import { assertFault } from '../../../core/errors.ts';
-import { CLOCK_TOLERANCE_MS, askAuditHashes, type AuditHashes, AUDIT_HMAC_PATTERN } from '../../../vault/audit/hashes.ts';
+import {
+  CLOCK_TOLERANCE_MS,
+  askAuditHashes,
+  type AuditHashes,
+  AUDIT_HMAC_PATTERN,
+} from '../../../vault/audit/hashes.ts';
 
 /** Below the folder of the records. */
 const FOLDER = 'setups';

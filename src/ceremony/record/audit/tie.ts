@@ -97,7 +97,9 @@ function match(ceremony: RecordedCeremony, logged: readonly LoggedCall[]): Reado
 function startedUnlogged({ texts, from }: RecordedCeremony, logged: readonly LoggedCall[]): boolean {
   const own = new Set([...texts.values()].flat());
   const told = logged.find(({ nonces, opaque }) => !opaque && nonces.some((nonce) => own.has(nonce)));
-  return told !== undefined && !logged.some(({ opaque, at }) => opaque && at >= from - CLOCK_TOLERANCE_MS && at <= told.at);
+  return (
+    told !== undefined && !logged.some(({ opaque, at }) => opaque && at >= from - CLOCK_TOLERANCE_MS && at <= told.at)
+  );
 }
 
 const REKEY = /^sys\/rekey(?:-recovery-key)?\/(?:init|update|verify)$/;

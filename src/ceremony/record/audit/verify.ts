@@ -161,11 +161,15 @@ function callFindings(
   const said: Said[] = [];
   const logged = calls.length - silent.length;
   if (found.length > 0 && found.length === logged) {
-    said.push(['ok', `${found.length === 1 ? "the ceremony's only request is" : `all ${found.length} requests are`} in the logs`]);
+    said.push([
+      'ok',
+      `${found.length === 1 ? "the ceremony's only request is" : `all ${found.length} requests are`} in the logs`,
+    ]);
   } else if (logged > 0) {
     said.push(['note', `${found.length} of ${logged} requests are in the logs`]);
   }
-  for (const { seq, request } of missing) said.push(['error', `missing from the logs: ${request} (line ${seq} of the record)`]);
+  for (const { seq, request } of missing)
+    said.push(['error', `missing from the logs: ${request} (line ${seq} of the record)`]);
   if (unsure.length > 0) {
     const why = asked === undefined ? '' : ` The server did not return them: ${asked}.`;
     const cause = isVault2

@@ -97,7 +97,9 @@ export async function giveAgain(joining: Joining, share: Share): Promise<Answers
   if (task.give !== 'verification') {
     const outcome = await give(joining, share);
     if ('gone' in outcome) {
-      return { said: [unclear(joining.cluster.peers[0]?.name ?? '', task.give, `${why}, and the operation has ended`)] };
+      return {
+        said: [unclear(joining.cluster.peers[0]?.name ?? '', task.give, `${why}, and the operation has ended`)],
+      };
     }
     if (task.give !== 'unseal') return outcome;
     // A peer that is open by now may have been opened by this share.

@@ -27,7 +27,8 @@ export function ownMessage(joining: Joining): Extract<Task, { give: 'proof' }>['
  */
 export function rosterFor({ invitation, custodian }: Joining, own: Roster | undefined): Roster {
   const { roster } = invitation;
-  if (roster === undefined) throw new QuorateError('roster-invalid', 'the invitation has no roster to check shares against');
+  if (roster === undefined)
+    throw new QuorateError('roster-invalid', 'the invitation has no roster to check shares against');
   if (own?.generation === roster.generation && own.cluster === roster.cluster && !sameShares(own, roster)) {
     throw new QuorateError(
       'roster-invalid',
@@ -37,9 +38,13 @@ export function rosterFor({ invitation, custodian }: Joining, own: Roster | unde
   }
   if (!roster.shares.some(({ holder }) => holder === custodian)) {
     const names = roster.shares.map(({ holder }) => holder).join(', ');
-    throw new QuorateError('share-owner', `${custodian} is not a custodian of ${invitation.wanted}; the custodians are ${names}`, {
-      hint: 'Give your name as it appears in the roster.',
-    });
+    throw new QuorateError(
+      'share-owner',
+      `${custodian} is not a custodian of ${invitation.wanted}; the custodians are ${names}`,
+      {
+        hint: 'Give your name as it appears in the roster.',
+      },
+    );
   }
   return roster;
 }

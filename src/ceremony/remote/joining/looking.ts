@@ -52,9 +52,11 @@ async function lookAtRotation(
   const size = `${status.threshold} of ${status.shares}`;
   const counted = `${operation.peer} has ${status.progress} of ${status.required} shares`;
   const issues = task.use === 'drill' || seal !== 'auto';
-  if (issues && raw['verification_required'] !== true) throw otherThanScript('it would take effect without verification');
+  if (issues && raw['verification_required'] !== true)
+    throw otherThanScript('it would take effect without verification');
   if (task.use === 'drill') {
-    if (size !== '1 of 1') throw otherThanScript(`it would issue ${size} shares, but a drill issues one throwaway share`);
+    if (size !== '1 of 1')
+      throw otherThanScript(`it would issue ${size} shares, but a drill issues one throwaway share`);
     return [`a drill: it issues one throwaway share, and is then cancelled; ${counted}`];
   }
   if (!issues) return [`a new root key, which issues no shares; ${counted}`];

@@ -60,12 +60,18 @@ export async function openTicket(
     text.wipe();
   }
   if (!v.is(wrapped, found) && !v.is(opened, found)) {
-    throw new QuorateError('file-invalid', `${file} is not a ticket`, { hint: 'Ask the administrator for a file from quorate custodian ticket.' });
+    throw new QuorateError('file-invalid', `${file} is not a ticket`, {
+      hint: 'Ask the administrator for a file from quorate custodian ticket.',
+    });
   }
   if (found.ceremony !== whose.ceremony || found.holder !== whose.custodian) {
-    throw new QuorateError('file-invalid', `this ticket was issued to ${found.holder}, for the ceremony ${found.ceremony}`, {
-      hint: 'Ask the administrator for your own ticket for this ceremony.',
-    });
+    throw new QuorateError(
+      'file-invalid',
+      `this ticket was issued to ${found.holder}, for the ceremony ${found.ceremony}`,
+      {
+        hint: 'Ask the administrator for your own ticket for this ceremony.',
+      },
+    );
   }
   if ('token' in found) return Secret.fromText(found.token);
   const token = await unwrap(peer, found);

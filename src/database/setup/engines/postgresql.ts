@@ -128,7 +128,7 @@ function accountSql({ connection, roles }: Setup): string {
     ...groups.map((group) => `GRANT ${quote(group)} TO "${admin}" WITH ADMIN OPTION;`),
     `-- Asks for the account's password: enter the long random one from ${connection['admin-password-file']}.`,
     `\\password ${admin}`,
-    "-- Grant the groups the privileges that your application needs. For example, for the schema public:",
+    '-- Grant the groups the privileges that your application needs. For example, for the schema public:',
     ...roles.flatMap((role) => exampleGrants(role, { group: groupOf(role, connection), database, owners })),
     ...owners.flatMap((owner) => [
       `-- If migrations create schemas or extensions: GRANT CREATE ON DATABASE ${quote(database)} TO ${quote(owner)};`,

@@ -40,7 +40,7 @@ export const command = defineCommand({
     'dns-network': {
       value: 'CIDR',
       repeat: true,
-      description: "network of additional DNS servers, besides cluster DNS and NodeLocal DNSCache (169.254.20.10)",
+      description: 'network of additional DNS servers, besides cluster DNS and NodeLocal DNSCache (169.254.20.10)',
     },
     'memory': { value: 'SIZE', description: 'memory limit of each pod (default: 1Gi)' },
     'without-probes': { description: 'omit health probes, for a program that does not listen on --port' },
@@ -150,13 +150,20 @@ async function optionsOf(
   const own = hosts.map((host) => `${host}/${isIP(host) === 4 ? '32' : '128'}`);
   const where = networks.length > 0 ? networks : own;
   if (networks.length === 0 && hosts.some((host) => isIP(host) === 0)) {
-    throw new QuorateError('usage', `the network of ${node}'s server is unknown: specify --server-network ${node}=CIDR`, {
-      hint: 'Use an IP range: network policies do not support host names.',
-    });
+    throw new QuorateError(
+      'usage',
+      `the network of ${node}'s server is unknown: specify --server-network ${node}=CIDR`,
+      {
+        hint: 'Use an IP range: network policies do not support host names.',
+      },
+    );
   }
   const ca = (await context.config())?.clusters[cluster]?.ca;
   if (ca === undefined) {
-    throw new QuorateError('usage', `the manifests need a CA certificate, but ${node}'s cluster has no ca in quorate.yaml`);
+    throw new QuorateError(
+      'usage',
+      `the manifests need a CA certificate, but ${node}'s cluster has no ca in quorate.yaml`,
+    );
   }
   return {
     ...given,

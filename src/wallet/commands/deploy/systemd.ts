@@ -63,7 +63,8 @@ export const command = defineCommand({
       return undefined;
     }
     const [name, ...program] = given;
-    if (name === undefined) throw new QuorateError('usage', 'specify a wallet, or --watch USER to generate the unit for quorate watch');
+    if (name === undefined)
+      throw new QuorateError('usage', 'specify a wallet, or --watch USER to generate the unit for quorate watch');
     const { unit: wanted = 'node' } = values;
     if (wanted !== 'node' && (values.tls !== true || !['renewal', 'timer'].includes(wanted))) {
       throw new QuorateError('usage', '--unit takes node, or with --tls also renewal or timer');
@@ -74,7 +75,9 @@ export const command = defineCommand({
     const deployment = all.find(({ node }) => node === values.node);
     if (deployment === undefined) {
       const names = all.map(({ node }) => node).join(', ');
-      throw new QuorateError('usage', 'no node specified: use --node NAME', { hint: `Nodes of this wallet: ${names}.` });
+      throw new QuorateError('usage', 'no node specified: use --node NAME', {
+        hint: `Nodes of this wallet: ${names}.`,
+      });
     }
     const print = (unit: string): void => {
       context.output.result({ unit }, () => unit.trimEnd().split('\n'));

@@ -55,8 +55,7 @@ export const command = defineCommand({
     'first-boot': { description: 'trust the store, because this node has no local state yet' },
     'acknowledgements': {
       value: 'FILE',
-      description:
-        "export of the other nodes' stores (quorate shares status --export), for a node that lost its state",
+      description: "export of the other nodes' stores (quorate shares status --export), for a node that lost its state",
     },
   },
   examples: [
@@ -68,7 +67,10 @@ export const command = defineCommand({
   async run(context, values, [name = '', ...program]) {
     const exec = values.exec === true;
     if (exec === (values.output !== undefined)) {
-      throw new QuorateError('usage', 'no destination for the shares: specify either --exec -- COMMAND or --output FILE');
+      throw new QuorateError(
+        'usage',
+        'no destination for the shares: specify either --exec -- COMMAND or --output FILE',
+      );
     }
     const [file = '', ...args] = program;
     if (exec !== program.length > 0) throw new QuorateError('usage', '--exec requires a program after --');

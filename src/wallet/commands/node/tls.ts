@@ -38,20 +38,30 @@ export const command = defineCommand({
     check: { description: 'check the pinned root certificates, and the files in --output; exit 5 on a problem' },
   },
   examples: [
-    { command: 'quorate node tls treasury --node north --root', text: 'create the root certificate; run once on each node' },
-    { command: 'quorate node tls treasury --node north --output /run/quorate-tls', text: 'renew the certificate, for example from a timer' },
+    {
+      command: 'quorate node tls treasury --node north --root',
+      text: 'create the root certificate; run once on each node',
+    },
+    {
+      command: 'quorate node tls treasury --node north --output /run/quorate-tls',
+      text: 'renew the certificate, for example from a timer',
+    },
     {
       command: 'quorate node tls treasury --output -',
       text: 'print the certificate and key as JSON, for a program that does not use files',
     },
-    { command: 'quorate node tls treasury --check', text: 'check that all root certificates are pinned, and show when they expire' },
+    {
+      command: 'quorate node tls treasury --check',
+      text: 'check that all root certificates are pinned, and show when they expire',
+    },
   ],
   async run(context, values, [name = '']) {
     const { root, check, output } = values;
     if (root === true ? check === true || output !== undefined : check !== true && output === undefined) {
       throw new QuorateError('usage', 'no action specified: use --root, --output DIR or --check');
     }
-    if (check === true && output === STANDARD_OUTPUT) throw new QuorateError('usage', 'with --check, --output must be a folder');
+    if (check === true && output === STANDARD_OUTPUT)
+      throw new QuorateError('usage', 'with --check, --output must be a folder');
     if (values.name !== undefined && root !== true) throw new QuorateError('usage', '--name requires --root');
     const known = await nodeWallet(context, name, values);
     if (root === true) return createRoot(context, known, values, values.name ?? []);

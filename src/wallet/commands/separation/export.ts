@@ -51,8 +51,7 @@ export const command = defineCommand({
         hint: 'Sign the export if other people need to rely on it.',
       });
     }
-    if (scopes.length > 1)
-      throw new QuorateError('usage', '--namespace can be repeated only with --print-policy');
+    if (scopes.length > 1) throw new QuorateError('usage', '--namespace can be repeated only with --print-policy');
     const { namespace: _, ...choice } = values;
     const [scope] = scopes;
     const cluster = await context.cluster({ ...choice, ...defined({ namespace: scope }) });
@@ -148,7 +147,9 @@ function show({ output, cwd }: Context, made: SeparationExport, files: Files): v
     ...unread.slice(0, 20).map(({ namespace, path, why }) => `  unread  ${namespace}${path}: ${why}`),
     ...(unread.length > 20 ? [`  and ${unread.length - 20} more`] : []),
     `written to ${shownPath(cwd, files.output)}${files.signature === undefined ? ', without a signature' : ', signed'}`,
-    ...(unread.length === 0 ? [] : ['the export is too incomplete for a proof: see quorate separation export --print-policy']),
+    ...(unread.length === 0
+      ? []
+      : ['the export is too incomplete for a proof: see quorate separation export --print-policy']),
   ]);
 }
 

@@ -96,7 +96,9 @@ async function configOf(context: Context, wallet: string | undefined): Promise<C
   if (config !== undefined && (wallet === undefined || Object.hasOwn(config.wallets, wallet))) return config;
   throw new QuorateError(
     'usage',
-    config === undefined ? 'no quorate.yaml found: it is needed to locate the shares' : 'quorate.yaml has no such wallet',
+    config === undefined
+      ? 'no quorate.yaml found: it is needed to locate the shares'
+      : 'quorate.yaml has no such wallet',
     { hint: 'Define the wallets and their nodes in quorate.yaml, or specify its path with --config.' },
   );
 }
@@ -201,7 +203,11 @@ function errorOf({ breaches, doubts }: Proof): QuorateError | undefined {
   }
   if (doubts.length === 0) return undefined;
   const hint = 'Fix every item that is listed as unread, and run the command again.';
-  return new QuorateError('separation-unproved', 'the separation is not proved: some items could not be read or checked', { hint });
+  return new QuorateError(
+    'separation-unproved',
+    'the separation is not proved: some items could not be read or checked',
+    { hint },
+  );
 }
 
 /**

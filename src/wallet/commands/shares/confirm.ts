@@ -21,7 +21,9 @@ const options = {
     description:
       "test signature (Ed25519, ECDSA or BIP 340) of the challenge from node boot, created with this node's share",
   },
-  'without-evidence': { description: 'retire earlier epochs without a test signature; requires --epoch, --as and --reason' },
+  'without-evidence': {
+    description: 'retire earlier epochs without a test signature; requires --epoch, --as and --reason',
+  },
   'epoch': { value: 'N', description: 'epoch to confirm; must be the committed epoch' },
   'as': { value: 'NAME', description: 'your name, recorded in every store' },
   'reason': { value: 'TEXT', description: 'reason for the decision, recorded in every store' },
@@ -57,7 +59,9 @@ export const command = defineCommand({
     const confirmed = await confirm(known.wallet, node, offered, epoch);
     const { evidence } = confirmed;
     const how =
-      evidence.type === 'signature' ? `the ${evidence.algorithm} signature is valid` : 'by manual decision, without evidence';
+      evidence.type === 'signature'
+        ? `the ${evidence.algorithm} signature is valid`
+        : 'by manual decision, without evidence';
     const progress = await followWallet(context, known, node, until, {
       done: [`confirmed epoch ${confirmed.epoch}: ${how}`],
     });

@@ -16,7 +16,10 @@ export const command = defineCommand({
   arguments: [{ name: 'WALLET', description: 'the wallet that this node will join' }],
   options: { home: nodeOptions.home, ...tokenOptions, ...pinOptions },
   examples: [
-    { command: 'quorate shares enroll treasury', text: "on the node: create its signing key, and print the public key for quorate.yaml" },
+    {
+      command: 'quorate shares enroll treasury',
+      text: 'on the node: create its signing key, and print the public key for quorate.yaml',
+    },
     {
       command: 'quorate shares enroll treasury --module /usr/lib/hsm.so --token node --pin-file pin',
       text: "create the node's keys in its HSM, which they never leave",

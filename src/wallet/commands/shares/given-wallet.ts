@@ -47,7 +47,10 @@ function givenWallet(context: Context, name: string, values: GivenValues): Known
   if (pinned.length === 0) {
     const alone = Object.keys(givenOptions).find((option) => values[option as keyof GivenValues] !== undefined);
     if (alone === undefined) return undefined;
-    throw new QuorateError('usage', `--${alone} requires --signing-key; without it, the settings come from quorate.yaml`);
+    throw new QuorateError(
+      'usage',
+      `--${alone} requires --signing-key; without it, the settings come from quorate.yaml`,
+    );
   }
   if (!isWalletName(name))
     throw new QuorateError('usage', 'a wallet name may contain only lowercase letters, digits and dashes');

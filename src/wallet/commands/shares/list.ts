@@ -27,7 +27,12 @@ interface Line {
 /** `quorate shares list`: the wallets of quorate.yaml, and the epoch of each. */
 export const command = defineCommand({
   options: walletOptions,
-  examples: [{ command: 'quorate shares list', text: "list the wallets; exit 2 if a node's store is unreachable, 3 if it is sealed" }],
+  examples: [
+    {
+      command: 'quorate shares list',
+      text: "list the wallets; exit 2 if a node's store is unreachable, 3 if it is sealed",
+    },
+  ],
   async run(context, values) {
     const wallets = Object.keys((await context.config())?.wallets ?? {}).sort();
     if (wallets.length === 0) {

@@ -20,7 +20,10 @@ const NEW_SNAPSHOT =
   'older snapshots of this cluster only contain shares that can no longer be decrypted: take a new snapshot, and destroy the old ones';
 
 export const waitOption = {
-  wait: { value: 'SECONDS', description: "then continue this node's refresh steps until the epoch is settled, for at most this long" },
+  wait: {
+    value: 'SECONDS',
+    description: "then continue this node's refresh steps until the epoch is settled, for at most this long",
+  },
 } as const;
 
 export function deadlineOf(wait: string | undefined): number {

@@ -25,13 +25,13 @@ import { nodeWallet } from './given-wallet.ts';
 const options = {
   ...onNodeOptions,
   'from-json': {
-    description:
-      'read the share, scheme, index, commitment and run id from a JSON document (default: standard input)',
+    description: 'read the share, scheme, index, commitment and run id from a JSON document (default: standard input)',
   },
   ...epochOption,
   'scheme': {
     value: 'NAME',
-    description: 'secret sharing scheme; feldman-secp256k1 and feldman-ed25519 shares are verified against the commitment',
+    description:
+      'secret sharing scheme; feldman-secp256k1 and feldman-ed25519 shares are verified against the commitment',
   },
   'index': { value: 'INDEX', description: "the node's x-coordinate or party id, in decimal or 0x hexadecimal" },
   'commitment': {
@@ -39,7 +39,10 @@ const options = {
     repeat: true,
     description: "a point of the public commitment; repeat for each, starting with the wallet's public key",
   },
-  'run': { value: 'RUN', description: 'id of the MPC protocol run; shares from different runs are never committed together' },
+  'run': {
+    value: 'RUN',
+    description: 'id of the MPC protocol run; shares from different runs are never committed together',
+  },
   'share-file': { value: 'FILE', description: 'file that contains the share, at most 4 MiB' },
   'share-fd': { value: 'N', description: 'read the share from this open file descriptor; 0 is standard input' },
   ...waitOption,
@@ -134,7 +137,9 @@ function merge(options: Described, document: Described): Described {
   const either = <K extends keyof Described>(key: K): Described[K] => {
     if (options[key] === undefined) return document[key];
     if (document[key] === undefined || isDeepStrictEqual(options[key], document[key])) return options[key];
-    throw new QuorateError('usage', `--${key} conflicts with the value in the JSON document`, { hint: 'Nothing was stored.' });
+    throw new QuorateError('usage', `--${key} conflicts with the value in the JSON document`, {
+      hint: 'Nothing was stored.',
+    });
   };
   return {
     scheme: either('scheme'),

@@ -117,7 +117,7 @@ function withNewKey(text: string, node: readonly string[], key: string, former: 
       'document-invalid',
       "cannot replace the signing key: it is not written directly in the node's entry",
       {
-        hint: 'Replace the YAML alias in the node\'s entry with the key itself.',
+        hint: "Replace the YAML alias in the node's entry with the key itself.",
       },
     );
   }

@@ -29,7 +29,7 @@ export const command = defineCommand({
   examples: [
     {
       command: 'quorate shares restore treasury --node north --backup /mnt/backup/treasury-north-epoch-2-5c1f09aa',
-      text: "on the node: restore its share, with the backup custodians at the terminal",
+      text: 'on the node: restore its share, with the backup custodians at the terminal',
     },
     {
       command: 'quorate shares restore treasury --node north --backup "$BACKUP" --trial --remote handover',
@@ -37,8 +37,7 @@ export const command = defineCommand({
     },
   ],
   async run(context, values, [wallet = '']) {
-    if (values.backup === undefined)
-      throw new QuorateError('usage', '--backup is missing: specify the backup folder');
+    if (values.backup === undefined) throw new QuorateError('usage', '--backup is missing: specify the backup folder');
     const node = nodeOf(context, values.node);
     const { cluster } = placeOf(await knownWallet(context, wallet, { 'accept-shared-root': true }), node).choice;
     const script = {

@@ -33,6 +33,10 @@ export const command = defineCommand({
     const known = await nodeWallet(context, name, values);
     const node = await openNode(context, known, values);
     const { epoch } = await stageKept(known.wallet, node, to, next);
-    return reportStaged(context, known, node, { epoch, wait: values.wait, note: `reverts to the share of epoch ${to}` });
+    return reportStaged(context, known, node, {
+      epoch,
+      wait: values.wait,
+      note: `reverts to the share of epoch ${to}`,
+    });
   },
 });

@@ -31,8 +31,14 @@ export const command = defineCommand({
     },
   },
   examples: [
-    { command: 'quorate shares setup treasury', text: 'show the changes for each cluster, and apply them after confirmation' },
-    { command: 'quorate shares setup treasury --node north', text: "set up only north's cluster, as one of its operators" },
+    {
+      command: 'quorate shares setup treasury',
+      text: 'show the changes for each cluster, and apply them after confirmation',
+    },
+    {
+      command: 'quorate shares setup treasury --node north',
+      text: "set up only north's cluster, as one of its operators",
+    },
     {
       command: 'quorate shares setup treasury --node north --secret-ids .',
       text: "also write north's AppRole secret id to the current folder",

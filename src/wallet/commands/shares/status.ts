@@ -17,7 +17,10 @@ export const command = defineCommand({
     },
   },
   examples: [
-    { command: 'quorate shares status treasury', text: "show each node's epoch; exit 2 if a store is unreachable, 3 if it is sealed" },
+    {
+      command: 'quorate shares status treasury',
+      text: "show each node's epoch; exit 2 if a store is unreachable, 3 if it is sealed",
+    },
   ],
   async run(context, values, [name = '']) {
     const known = await knownWallet(context, name, values);

@@ -30,9 +30,13 @@ export async function readNodeToken(home: string): Promise<NodeToken | undefined
   if (text === undefined) return undefined;
   const result = v.safeParse(v.pipe(v.string(), v.parseJson(), schema), text);
   if (result.success) return result.output;
-  throw new QuorateError('file-invalid', `${fileOf(home)} is invalid: it does not identify the HSM token with this node's keys`, {
-    hint: 'Restore the file, or enroll the node again with quorate shares enroll.',
-  });
+  throw new QuorateError(
+    'file-invalid',
+    `${fileOf(home)} is invalid: it does not identify the HSM token with this node's keys`,
+    {
+      hint: 'Restore the file, or enroll the node again with quorate shares enroll.',
+    },
+  );
 }
 
 /** Remembers the token. @throws QuorateError `file-exists` for another one. */

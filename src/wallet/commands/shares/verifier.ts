@@ -55,9 +55,13 @@ export async function runVerifier(
     stdin.fill(0);
   }
   const what = own === undefined ? 'public commitment' : `share on ${own.node}`;
-  throw new QuorateError('commitment-mismatch', `the verifier reports that epoch ${epoch ?? 0} has an invalid ${what}`, {
-    hint: 'Do not use these shares. Run the MPC protocol again on all nodes.',
-  });
+  throw new QuorateError(
+    'commitment-mismatch',
+    `the verifier reports that epoch ${epoch ?? 0} has an invalid ${what}`,
+    {
+      hint: 'Do not use these shares. Run the MPC protocol again on all nodes.',
+    },
+  );
 }
 
 /** As `runVerifier` without a share. Such a verifier has never had to be installed on every machine. */

@@ -69,7 +69,8 @@ async function checkBackups(
   if (wallet.backups?.has(name) !== true) return [];
   const plan = known.config && (await backupPlan(context, known, name, values));
   if (plan === undefined || plan.config.copies.length === 0) {
-    const text = 'its backup was not verified, because quorate.yaml lists no backup folder: run quorate shares backup --to DIR';
+    const text =
+      'its backup was not verified, because quorate.yaml lists no backup folder: run quorate shares backup --to DIR';
     return missingBackups(wallet, current).includes(name) ? [] : [{ verdict: 'open', text }];
   }
   const findings: Finding[] = [];
@@ -83,7 +84,10 @@ async function checkBackups(
     const where = offDisk ? '' : ", but is on the same file system as the node's keys";
     findings.push(
       good === undefined
-        ? { verdict: 'wrong', text: `${problem}. Run quorate shares backup to rewrite it while the share is still readable` }
+        ? {
+            verdict: 'wrong',
+            text: `${problem}. Run quorate shares backup to rewrite it while the share is still readable`,
+          }
         : { verdict: offDisk ? 'good' : 'open', text: `${good.folder} matches its signed manifest${where}` },
     );
   }

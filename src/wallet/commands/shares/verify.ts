@@ -25,7 +25,10 @@ export const command = defineCommand({
       command: 'quorate shares verify treasury',
       text: 'check all stores; exit 5 on a problem, 2 if a store is unreachable, 3 if it is sealed',
     },
-    { command: 'quorate shares verify treasury --node north', text: 'nightly, on each node: check its share and backups; changes nothing' },
+    {
+      command: 'quorate shares verify treasury --node north',
+      text: 'nightly, on each node: check its share and backups; changes nothing',
+    },
   ],
   async run(context, values, [name = '']) {
     if (values.node === undefined) {

@@ -118,9 +118,13 @@ export function placeOf({ wallet, places }: KnownWallet, node: string): Place {
 /** @throws QuorateError `cluster-mismatch`, where an id is pinned and the cluster has another. */
 export function refuseOtherCluster(node: string, pinned: string | undefined, id: string | undefined): void {
   if (pinned === undefined || id?.toLowerCase() === pinned.toLowerCase()) return;
-  throw new QuorateError('cluster-mismatch', `the id of ${node}'s cluster does not match the cluster-id in quorate.yaml`, {
-    hint: 'Do not continue: the cluster was replaced, or this is a man-in-the-middle attack.',
-  });
+  throw new QuorateError(
+    'cluster-mismatch',
+    `the id of ${node}'s cluster does not match the cluster-id in quorate.yaml`,
+    {
+      hint: 'Do not continue: the cluster was replaced, or this is a man-in-the-middle attack.',
+    },
+  );
 }
 
 export async function clusterIdOf(context: Context, { peer }: Session): Promise<string | undefined> {

@@ -142,7 +142,9 @@ function worldsOf(exports: readonly SeparationExport[], after?: Change): Readonl
   const worlds = new Map<string, World>();
   for (const one of exports) {
     if (worlds.has(one.cluster)) {
-      throw new QuorateError('usage', `there are two exports of ${one.cluster}`, { hint: 'Specify only the latest export of each cluster.' });
+      throw new QuorateError('usage', `there are two exports of ${one.cluster}`, {
+        hint: 'Specify only the latest export of each cluster.',
+      });
     }
     worlds.set(one.cluster, new World(one, after?.cluster === one.cluster ? after.rule : undefined));
   }

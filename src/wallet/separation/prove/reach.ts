@@ -143,7 +143,10 @@ export class Reach {
         this.#takeIdentity(effect, step(`assumes another identity with ${shownPath(path)}`));
         break;
       case 'renames':
-        this.#push({ ...credential, isFree: true }, step(`changes its entity's name or metadata with ${shownPath(path)}`));
+        this.#push(
+          { ...credential, isFree: true },
+          step(`changes its entity's name or metadata with ${shownPath(path)}`),
+        );
         break;
       case 'children':
         this.#makeChildren(effect, finding, credential, step(`creates a token with ${path}`));

@@ -208,7 +208,10 @@ describe('custodian enroll', () => {
     const late = ['enroll', '--merge', 'roster.yaml', 'Al.claim.yaml', 'Cl.claim.yaml', '--output'];
     expect(errorCode(await custodian([...late, 'new.yaml']))).toBe('file-exists');
     const grown = await custodian([...late, 'roster.yaml']);
-    expect(grown).toMatchObject({ status: 0, stderr: 'Shares in the roster: 3 listed, 0 still unlisted.\nWrote roster.yaml: review it.\n' });
+    expect(grown).toMatchObject({
+      status: 0,
+      stderr: 'Shares in the roster: 3 listed, 0 still unlisted.\nWrote roster.yaml: review it.\n',
+    });
     expect(await loadRoster(at('roster.yaml'))).toEqual(await loadRoster(at('new.yaml')));
   });
 

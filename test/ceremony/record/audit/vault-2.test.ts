@@ -46,7 +46,9 @@ async function problems(
   for (const [index, log] of logs.entries()) await writeFile(files[index] ?? '', text(log));
   const others = (): Promise<[]> => Promise.resolve([]);
   const { findings } = await verifyAudit({ lines: recordOf('own', 0, ...events), logs: files.map(openLog), others });
-  return findings.map(toVerifyFindingJson).flatMap(({ outcome, text: said }) => (outcome === 'ok' ? [] : [`${outcome}: ${said}`]));
+  return findings
+    .map(toVerifyFindingJson)
+    .flatMap(({ outcome, text: said }) => (outcome === 'ok' ? [] : [`${outcome}: ${said}`]));
 }
 
 describe('a record and the log of Vault 2', () => {
@@ -72,7 +74,9 @@ describe('a record and the log of Vault 2', () => {
 
   it("keep a share with the start in its own log, whatever another peer's clock says", async () => {
     const found = await problems(rotation('n1'), [...start(1, 'n1'), ...share(3)], start(2, 'n2'));
-    expect(found).toEqual([expect.stringMatching(/^fail: operation without a ceremony record: .* 1 request, not completed$/)]);
+    expect(found).toEqual([
+      expect.stringMatching(/^fail: operation without a ceremony record: .* 1 request, not completed$/),
+    ]);
   });
 
   it('do not take a share from after the ceremony for one of its own', async () => {

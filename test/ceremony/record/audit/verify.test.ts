@@ -31,9 +31,11 @@ async function compare(
 ): Promise<AuditResult & { readonly wrong: readonly string[] }> {
   const others = (): Promise<[]> => Promise.resolve([]);
   const result = await verifyAudit({ lines: record, logs: logs.map(write).map(openLog), others, ...options });
-  const wrong = result.findings.map(toVerifyFindingJson).flatMap(({ outcome, text: said }) =>
-    outcome === 'fail' || outcome === 'unchecked' ? [`${outcome}: ${said}`] : [],
-  );
+  const wrong = result.findings
+    .map(toVerifyFindingJson)
+    .flatMap(({ outcome, text: said }) =>
+      outcome === 'fail' || outcome === 'unchecked' ? [`${outcome}: ${said}`] : [],
+    );
   return { ...result, wrong };
 }
 
@@ -56,12 +58,16 @@ describe('a record and the audit logs', () => {
 
   it('do not agree when a call is missing', async () => {
     const { wrong } = await compare([around(...loggedToken(1, 'n1').slice(0, 2))]);
-    expect(wrong).toEqual([expect.stringMatching(/^fail: missing from the logs: PUT sys\/generate-root-token\/update/)]);
+    expect(wrong).toEqual([
+      expect.stringMatching(/^fail: missing from the logs: PUT sys\/generate-root-token\/update/),
+    ]);
   });
 
   it('do not agree when somebody else made a root token meanwhile, at the same second', async () => {
     const { wrong, audit } = await compare([around(...loggedToken(1, 'n1'), ...loggedToken(1, 'by hand'))]);
-    expect(wrong).toEqual([expect.stringMatching(/^fail: operation without a ceremony record: generation of a root token/)]);
+    expect(wrong).toEqual([
+      expect.stringMatching(/^fail: operation without a ceremony record: generation of a root token/),
+    ]);
     expect(audit.others).toMatchObject([
       { calls: 2, completed: true, who: 'approle (ceremony)', address: '10.0.0.9', meanwhile: true },
     ]);
@@ -72,7 +78,9 @@ describe('a record and the audit logs', () => {
     expect((await compare([log])).wrong).toEqual([]);
     const beside = recordedCeremony(recordOf('theirs', 299, ...rootToken('n2')));
     const { wrong } = await compare([log], { others: () => Promise.resolve([beside]) });
-    expect(wrong).toEqual([expect.stringMatching(/^unchecked: operation at another time, with no record next to this one/)]);
+    expect(wrong).toEqual([
+      expect.stringMatching(/^unchecked: operation at another time, with no record next to this one/),
+    ]);
   });
 
   it('know a call that two devices with salts of their own have, by its id', async () => {

@@ -64,7 +64,9 @@ it('tells once what one change ends, and of whom it is true', () => {
 it('shows the backup custodians and the smallest set of people', () => {
   const html = page((eu) => void eu.person('kim', ['reader']));
   expect(html).toMatch(/2 of 2 backup custodians[\s\S]*Ann eu, Bob eu/);
-  expect(html).toMatch(/reconstruct the key: 3<[\s\S]*userpass kim: read access to n0[\s\S]*Ann us: backup custodian of n1/);
+  expect(html).toMatch(
+    /reconstruct the key: 3<[\s\S]*userpass kim: read access to n0[\s\S]*Ann us: backup custodian of n1/,
+  );
 });
 
 it('shows names as text, runs nothing and loads nothing', () => {

@@ -81,8 +81,7 @@ function showOverview(
     row('shares', `${threshold ?? '?'} of ${custodians.length}, for ${listNames(custodians.map(({ name }) => name))}`);
     const changes = describeChanges(loaded.script, ownRoster);
     if (changes.length > 0) row('changes', changes.join('; '), warn);
-    else if (ownRoster !== undefined)
-      row('changes', 'none: the custodians, keys and threshold match your roster');
+    else if (ownRoster !== undefined) row('changes', 'none: the custodians, keys and threshold match your roster');
   }
   if (reviewed === undefined) row('script', 'matches no script file beside your quorate.yaml', warn);
   else row('script', `the same as your ${shownPath(cwd, reviewed)}`);

@@ -43,9 +43,13 @@ export async function joinRestore(
   const { header } = signed.manifest;
   const script = loaded.script as Partial<RestoreShareScript>;
   if (script.ceremony !== 'restore-share' || script.wallet !== header.wallet || script.node !== header.node) {
-    throw new QuorateError('invitation-invalid', 'the invitation requests a different backup from the one in its script', {
-      hint: 'Do not send your backup piece. Call the administrator.',
-    });
+    throw new QuorateError(
+      'invitation-invalid',
+      'the invitation requests a different backup from the one in its script',
+      {
+        hint: 'Do not send your backup piece. Call the administrator.',
+      },
+    );
   }
   const { wallet } = await knownWallet(context, header.wallet, { 'accept-shared-root': true });
   verifyManifest(wallet, signed);
